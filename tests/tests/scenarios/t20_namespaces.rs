@@ -49,6 +49,9 @@ fn one_kill(hosts: &mut Hosts, victim: u8, guard_too: bool, records: &mut usize)
     wait::until("all calls talk or ring", Duration::from_secs(5), || are_up(hosts));
     // Nobody has anything to say for a while: what is heard now is because of the death.
     wait::pass(Duration::from_millis(500));
+    // What is not on record, a successor has to say or ask again.
+    let is_recorded = || hosts.metric(victim, "banyan_proposals_waiting").is_some_and(|it| it == "0");
+    wait::until("all that was said is on record", PATIENCE, is_recorded);
     if guard_too {
         hosts.kill_guard(victim);
     }
@@ -205,13 +208,20 @@ impl Kind {
         (Net::at(20 + self.number()), 5080).into()
     }
 
+    /// What the callees do. A caller gives up at any moment until it expects the answer, so that its callee has to ring for
+    /// longer: otherwise the machine decides who is first.
+    fn callees(self) -> Mix {
+        let mix = self.mix();
+        if self == Kind::Cancel { Mix { answer: mix.answer + PATIENCE, ..mix } } else { mix }
+    }
+
     fn mix(self) -> Mix {
         let talks = Mix { hold: TALKS, ..Mix::default() };
         let rings = Mix { answer: RINGS, hold: Duration::from_secs(1), ..Mix::default() };
         match self {
             Kind::Talk => talks,
             Kind::Answer => rings,
-            Kind::Cancel => Mix { cancel: 1.0, cancel_from: RINGS, answer: RINGS * 2, ..rings },
+            Kind::Cancel => Mix { cancel: 1.0, cancel_from: RINGS, answer: TALKS, ..rings },
             Kind::Refuse => Mix { refuse: 1.0, ..rings },
             Kind::Brief => Mix { hold: Duration::from_secs(1), ..talks },
         }
@@ -238,7 +248,8 @@ impl Calls {
             run: Some(RUN.fetch_add(1, Ordering::Relaxed)),
             ..LoadArgs::new(Hosts::home(home), caller)
         };
-        let callees = LoadArgs { listen: kind.callee(), calls: 0, awaits: calls, ..both.clone() };
+        let callees =
+            LoadArgs { listen: kind.callee(), calls: 0, awaits: calls, mix: kind.callees(), ..both.clone() };
         let callers = LoadArgs { calls, ..both };
         Calls {
             kind,
