@@ -30,6 +30,7 @@ mod scenario;
 pub mod sip_text;
 mod streams;
 pub mod talk;
+mod threads;
 mod time;
 mod trace;
 pub mod variety;

@@ -27,6 +27,8 @@ pub struct Plan {
     pub seed: u64,
     /// How many nodes found the cluster.
     pub nodes: u64,
+    /// How many threads of each node carry calls.
+    pub threads: u64,
     /// How many floating homes there are.
     pub homes: u8,
     /// How the callers behave, each at its own address.
@@ -77,6 +79,8 @@ pub struct Cut {
     pub only: Option<Kind>,
     /// The manners of peers, whatever the seed says.
     pub manner: Option<Choice>,
+    /// How many nodes found the cluster, whatever the seed says.
+    pub nodes: Option<u64>,
 }
 
 /// When the first call is placed: by then the homes are held.
@@ -102,7 +106,9 @@ impl Plan {
         let limit = if rng.below(3) == 0 { 2 + rng.below(8) as u32 } else { 1_000 };
         let mut variety = Variety::of(seed);
         cut.manner.into_iter().for_each(|choice| variety.choose(choice, seed));
-        let mut planned = Plan { nodes, homes, callers, callees, limit, variety, ..Plan::empty(seed) };
+        let mut planned = Plan { homes, callers, callees, limit, variety, ..Plan::empty(seed) };
+        planned.nodes = cut.nodes.unwrap_or(nodes);
+        planned.threads = 1 + seed % 3;
         if glare > 0.0 {
             planned.hang_up_together();
         }
@@ -139,6 +145,7 @@ impl Plan {
         Plan {
             seed,
             nodes: 3,
+            threads: 1,
             homes: 3,
             callers: Vec::new(),
             callees: Vec::new(),

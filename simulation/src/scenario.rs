@@ -124,6 +124,7 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
     NodeConfig {
         domain: plan::DOMAIN.into(),
         media: at,
+        even_threads: true,
         floating: (0..plan.homes).map(home).collect(),
         cluster: Some(ClusterConfig {
             peers,
@@ -172,6 +173,7 @@ fn society(plan: &Plan, world: &mut World) -> Vec<Peer> {
 async fn play(plan: &Plan, lines: bool) -> Run {
     let floats: Vec<_> = (0..plan.homes).filter(|_| plan.guarded).map(plan::home).collect();
     let mut world = World::guarded(plan.seed, lines, floats);
+    world.threads = plan.threads;
     let settled = accounts::settle(plan, &world);
     let oracle = oracle(plan, &world, settled.as_ref());
     let drift = |id: u64| plan.faults.iter().filter(move |it| it.who == crate::fault::Who::Node(id));

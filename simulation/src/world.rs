@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use call::{Incarnation, NodeId};
-use env::{Addresses, Clock as _, Frames, Lane, Peer, Spawn as _};
+use env::{Addresses, Clock as _, Frames, Lane, Peer, Spawn};
 use machine::Rng;
 use node::NodeHandle;
 use tokio::sync::Notify;
@@ -21,6 +21,7 @@ use crate::names::{Asking, Names};
 use crate::network::{Latency, MemoryNetwork, Wire};
 use crate::relay::MemoryRelay;
 use crate::talk::Air;
+use crate::threads::LateThread;
 use crate::time::{NodeClock, VirtualClock, VirtualSpawn};
 use crate::trace::Trace;
 
@@ -42,6 +43,8 @@ pub struct World {
     pub guards: Arc<Guards>,
     /// What callers were told by menus.
     pub prompts: Arc<Prompts>,
+    /// How many threads of each node carry calls.
+    pub threads: u64,
     peers: Arc<Life>,
     rng: Rng,
 }
@@ -81,7 +84,7 @@ impl World {
         let links = Links::new(wire.clone(), clock.clone(), trace.clone(), DETECT, rng.fork());
         let names = Arc::new(Names::new(effects.clone(), rng.fork()));
         let (prompts, peers) = (Arc::new(Prompts::new(clock.clone())), Life::of_peers());
-        World { clock, wire, trace, links, effects, names, guards, prompts, peers, rng }
+        World { clock, wire, trace, links, effects, names, guards, prompts, threads: 1, peers, rng }
     }
 
     /// The seams of a life of a node with this disk; with `at`, where others of its cluster find it.
@@ -108,7 +111,9 @@ impl World {
             Lane::Bulk => bells[1].notify_one(),
         }));
         let frames = at.map(|at| self.links.open(Peer { node: life.node(), at }) as Arc<dyn Frames>);
+        let thread = |_| Arc::new(LateThread::new(spawn.clone(), self.rng.fork())) as Arc<dyn Spawn>;
         node::World {
+            threads: (1..self.threads).map(thread).collect(),
             clock: clock.clone(),
             entropy: Arc::new(SeededEntropy::new(self.rng.fork())),
             spawn: Arc::new(spawn),

@@ -374,3 +374,11 @@ pub fn binary() -> PathBuf {
 const PATIENCE: Duration = Duration::from_secs(30);
 /// A call whose far side has vanished ends when its transactions give up: 64·T1 (RFC 3261 §17), and some.
 const CALLS_PATIENCE: Duration = Duration::from_secs(75);
+
+/// A node file with this `node.threads`. The default, 0, is left out, so that older programs read the file too.
+pub fn with_threads(file: &str, threads: u32) -> String {
+    if threads == 0 {
+        return file.to_owned();
+    }
+    file.replacen("[node]\n", &format!("[node]\nthreads = {threads}\n"), 1)
+}

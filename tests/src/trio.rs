@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::node::Node;
+use crate::node::{Node, with_threads};
 use crate::place::Place;
 use crate::record::Record;
 use crate::wait;
@@ -22,6 +22,8 @@ pub struct Setup {
     pub founders: u8,
     /// How many floating homes there are. None: each node's own address is its only, fixed, home.
     pub homes: u8,
+    /// `node.threads` of each. Tests seldom load a node so much that it would take a second thread by itself.
+    pub threads: u32,
     /// The silence after which a node is held dead.
     pub detect: Duration,
     /// Whether calls of a node's own address go on without a majority.
@@ -38,6 +40,7 @@ impl Default for Setup {
         Self {
             founders: 3,
             homes: 3,
+            threads: 2,
             detect: Duration::from_secs(1),
             keeps: false,
             more: String::new(),
@@ -102,7 +105,7 @@ impl Trio {
 
     /// What [`Trio::add`] writes into the node's file, to be altered by a test.
     pub fn node_file(&self, node: &Node, founds: bool) -> String {
-        let mut file = node.default_node_file();
+        let mut file = with_threads(&node.default_node_file(), self.setup.threads);
         let listen = self.link(node.id());
         let detect = self.setup.detect.as_millis();
         let _ = write!(

@@ -15,7 +15,7 @@ use node::disk::FileDisk;
 use node::relay::{SocketRelay, Sound};
 use node::world::archive::{self, Limits};
 use node::world::records::Keeper as Records;
-use node::world::{SystemEntropy, SystemNetwork, SystemResolve, Web, World, raise_open_files};
+use node::world::{CallThread, SystemEntropy, SystemNetwork, SystemResolve, Web, World, raise_open_files};
 use node::{ClusterConfig, Node, NodeConfig, NodeHandle, SystemClock};
 use sinks::Deliveries;
 use sinks::otlp::{Collector, Traces};
@@ -36,6 +36,8 @@ const SPARE_FILES: u64 = 1_024;
 const GOODBYE: Duration = Duration::from_millis(500);
 /// Fewer connections than this serve nobody.
 const CONNECTIONS_MIN: usize = 256;
+/// The main thread keeps no more than so many threads of calls busy.
+const CALL_THREADS_MAX: usize = 16;
 /// More relay threads than this have never paid.
 const RELAY_THREADS_MAX: usize = 8;
 
@@ -72,6 +74,8 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let http = api::bind(options).map_err(|error| Failure::No(error.to_string()))?;
     config.sound = sound(file, clock.clone());
     let mut world = world(file, clock.clone(), config.sound.clone())?;
+    let threads = threads(file, &clock)?;
+    world.threads = threads.iter().map(CallThread::spawn).collect();
     let links = links(file, key.clone())?;
     world.frames = links.clone().map(|links| links as Arc<dyn env::Frames>);
     let keeper = keeper(file, clock.clone()).await?;
@@ -319,6 +323,7 @@ fn settings(file: &NodeFile, certificates: Option<&Certificates>) -> NodeConfig 
     config.media_advertise = file.media.advertise;
     config.media_ports = file.media.ports.first..=file.media.ports.last;
     config.media_rest = MEDIA_REST;
+    config.even_threads = file.node.threads > 0;
     config.trace_bytes = usize::try_from(file.trace.bytes).unwrap_or(usize::MAX);
     config.trace_file = file.trace.file.clone();
     config.trace_disk = file.trace.disk_mib > 0;
@@ -472,14 +477,31 @@ fn sound(file: &NodeFile, clock: Arc<SystemClock>) -> Option<Arc<Sound>> {
     (bytes > 0).then(|| Sound::new(clock, bytes, advertised))
 }
 
+/// How many cores this process may use.
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// The threads that carry calls beside the main one.
+fn threads(file: &NodeFile, clock: &Arc<SystemClock>) -> Result<Vec<CallThread>> {
+    let count = match file.node.threads {
+        0 => cores().min(CALL_THREADS_MAX),
+        count => count as usize,
+    };
+    let started: std::io::Result<_> =
+        (1..count).map(|number| CallThread::start(number, clock.clone())).collect();
+    started.map_err(|error| {
+        Failure::No(format!("cannot start {count} threads for calls: {error}; node.threads sets fewer"))
+    })
+}
+
 /// The system as the node sees it.
 pub fn world(file: &NodeFile, clock: Arc<SystemClock>, sound: Option<Arc<Sound>>) -> Result<World> {
     let directory = &file.node.data_dir;
     let disk = FileDisk::open(directory)
         .map_err(|error| Failure::No(format!("node.data_dir {}: {error}", directory.display())))?;
     // One core is left to signalling.
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = cores.saturating_sub(1).clamp(1, RELAY_THREADS_MAX);
+    let threads = cores().saturating_sub(1).clamp(1, RELAY_THREADS_MAX);
     let relay = SocketRelay::start_keeping(threads, clock.clone(), sound)
         .map_err(|error| Failure::No(format!("cannot start the media relay: {error}")))?;
     let floating: BTreeSet<IpAddr> = places(file).into_keys().collect();

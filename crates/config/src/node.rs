@@ -45,6 +45,8 @@ pub struct NodeSection {
     pub data_dir: PathBuf,
     /// Where it stands.
     pub region: Option<Name>,
+    /// How many threads carry calls; 0: as many as the load needs.
+    pub threads: u32,
 }
 
 /// `[sip]`.
@@ -301,6 +303,7 @@ impl NodeFile {
                 name: default_name(id),
                 data_dir: PathBuf::from("./banyan-data"),
                 region: None,
+                threads: 0,
             },
             sip: SipSection {
                 listen: vec![listen(Transport::Udp, 5060), listen(Transport::Tcp, 5060)],
@@ -351,6 +354,7 @@ impl NodeFile {
             v.field("name", &mut self.node.name);
             v.field("data_dir", &mut self.node.data_dir);
             v.field("region", &mut self.node.region);
+            v.number("threads", &mut self.node.threads, 0..=64);
         });
         v.table("sip", |v| {
             v.field("listen", &mut self.sip.listen);

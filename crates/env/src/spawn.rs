@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::time::Duration;
 
 use machine::Instant;
 
@@ -14,10 +15,14 @@ pub trait Task: Send + Sync {
     fn abort(&self);
 }
 
-/// Where a node's tasks run.
+/// Where tasks of a node run: one thread, so that no two of them run at once.
 pub trait Spawn: Send + Sync + 'static {
     /// Runs `task`; `name` is for people.
     fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Box<dyn Task>;
     /// Waits until `at` on the node's clock.
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()>;
+    /// For how long its tasks have run so far. In virtual time, work takes none.
+    fn busy(&self) -> Duration {
+        Duration::ZERO
+    }
 }

@@ -1,4 +1,4 @@
-//! Which calls live on this node: a table with bounds.
+//! Which calls live on one thread: a table with bounds.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,17 +13,6 @@ use crate::actor::media::{self, Session};
 use crate::emergency::Committer;
 use crate::home::Home;
 
-/// How far a live call has come, as far as the node's bounds go.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
-    /// Nobody has answered yet.
-    Setup,
-    /// It was answered.
-    Answered,
-    /// Its end is committed; only copies of its last messages may still come.
-    Over,
-}
-
 /// One live call.
 pub(crate) struct Live {
     /// The actor that carries it.
@@ -31,9 +20,9 @@ pub(crate) struct Live {
     /// The actor that controls its media, where media is anchored.
     pub(crate) media: Option<(Session, ActorRef<media::Msg>)>,
     /// What finds it for a retransmitted INVITE and for CANCEL.
-    pub(crate) key: Option<InviteKey>,
-    /// How far it has come.
-    pub(crate) stage: Stage,
+    pub(crate) key: InviteKey,
+    /// Whether its end is committed; only copies of its last messages may still come.
+    pub(crate) is_over: bool,
     /// Who commits what it does.
     pub(crate) committer: Committer,
     /// The home that its peers see.
@@ -46,14 +35,12 @@ pub(crate) struct Live {
     pub(crate) ports: Vec<PortPair>,
 }
 
-/// All live calls of this node.
+/// All live calls of a thread.
 #[derive(Default)]
 pub(crate) struct CallTable {
     /// Boxed: nodes of the tree are half empty where ids rise.
     by_id: BTreeMap<CallId, Box<Live>>,
-    by_key: BTreeMap<InviteKey, CallId>,
-    in_setup: usize,
-    /// CallTable that are over and wait for copies of their last messages, oldest first; some may be gone.
+    /// Calls that are over and wait for copies of their last messages, oldest first; some may be gone.
     lingering: VecDeque<CallId>,
 }
 
@@ -64,20 +51,12 @@ const LINGERING_MAX: usize = 16_384;
 impl CallTable {
     /// Takes in a call.
     pub(crate) fn insert(&mut self, id: CallId, live: Live) {
-        if let Some(key) = live.key {
-            self.by_key.insert(key, id);
-        }
-        self.in_setup += usize::from(live.stage == Stage::Setup);
         self.by_id.insert(id, Box::new(live));
     }
 
-    /// A call has come further. Gives a call that must go, so that not too many linger.
-    pub(crate) fn advance(&mut self, id: CallId, to: Stage) -> Option<CallId> {
-        let live = self.by_id.get_mut(&id)?;
-        let from = std::mem::replace(&mut live.stage, to);
-        self.in_setup -= usize::from(from == Stage::Setup);
-        self.in_setup += usize::from(to == Stage::Setup);
-        if to != Stage::Over || from == Stage::Over {
+    /// A call is over. Gives a call that must go, so that not too many linger.
+    pub(crate) fn linger(&mut self, id: CallId) -> Option<CallId> {
+        if std::mem::replace(&mut self.by_id.get_mut(&id)?.is_over, true) {
             return None;
         }
         self.lingering.push_back(id);
@@ -87,21 +66,12 @@ impl CallTable {
         self.lingering.pop_front().filter(|oldest| self.by_id.contains_key(oldest))
     }
 
-    /// How many calls nobody has answered yet.
-    pub(crate) fn in_setup(&self) -> usize {
-        self.in_setup
-    }
-
     /// Forgets a call.
     pub(crate) fn remove(&mut self, id: CallId) -> Option<Box<Live>> {
         let live = self.by_id.remove(&id)?;
-        self.in_setup -= usize::from(live.stage == Stage::Setup);
         // Those that are gone leave the queue as they come to its front.
         while self.lingering.front().is_some_and(|front| !self.by_id.contains_key(front)) {
             self.lingering.pop_front();
-        }
-        if let Some(key) = live.key.filter(|key| self.by_key.get(key) == Some(&id)) {
-            self.by_key.remove(&key);
         }
         Some(live)
     }
@@ -119,12 +89,6 @@ impl CallTable {
     /// The call, for changing it.
     pub(crate) fn get_mut(&mut self, id: CallId) -> Option<&mut Live> {
         self.by_id.get_mut(&id).map(|live| &mut **live)
-    }
-
-    /// The call that this INVITE began.
-    pub(crate) fn by_key(&self, key: &InviteKey) -> Option<(CallId, ActorRef<Msg>)> {
-        let id = self.by_key.get(key)?;
-        Some((*id, self.by_id.get(id)?.actor.clone()))
     }
 
     /// The call whose actor, or whose media actor, this is. Slow; for failures.
@@ -148,11 +112,6 @@ impl CallTable {
     /// The calls of a home.
     pub(crate) fn of_home(&self, home: HomeId) -> Vec<CallId> {
         self.by_id.iter().filter(|(_, live)| live.home.id == home).map(|(id, _)| *id).collect()
-    }
-
-    /// All calls, oldest first.
-    pub(crate) fn ids(&self) -> Vec<CallId> {
-        self.by_id.keys().copied().collect()
     }
 
     /// How many there are.

@@ -39,6 +39,8 @@ pub struct NodeConfig {
     pub media_ports: RangeInclusive<u16>,
     /// How long a port pair rests between calls.
     pub media_rest: Duration,
+    /// Whether each thread gets the same share of the calls; otherwise a thread gets some once those before it are busy.
+    pub even_threads: bool,
     /// SIP's timers.
     pub times: Times,
     /// When commands are committed.
@@ -127,6 +129,7 @@ impl NodeConfig {
             media_advertise: None,
             media_ports: 10_000..=20_000,
             media_rest: Duration::from_secs(2),
+            even_threads: false,
             times: Times::default(),
             pace: Pace::default(),
             streams: StreamLimits::default(),

@@ -18,7 +18,8 @@ impl Parts {
         write_build(&mut out);
         self.site.metrics.write(&mut out);
         lock(&self.site.metrics.tally).traffic.write(&mut out, &self.site.cluster.resources());
-        gauge(&mut out, "timers", "deadlines of calls", self.calls.wheel.len() as u64);
+        gauge(&mut out, "timers", "deadlines of calls", self.calls.timers() as u64);
+        self.calls.write(&mut out);
         let (free, size) = self.homes.free_ports(self.site.now());
         gauge(&mut out, "media_port_pairs_free", "port pairs that can be taken", free as u64);
         gauge(&mut out, "media_port_pairs", "port pairs in all", size as u64);

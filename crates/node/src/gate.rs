@@ -9,6 +9,8 @@ use std::time::Duration;
 use cluster::Backlog;
 use machine::Instant;
 
+use crate::mailbox::Lag;
+
 /// Why a new call is not let in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Full {
@@ -70,6 +72,8 @@ impl Full {
 pub(crate) struct GateLimits {
     /// How long the receive queue may go without running dry.
     pub(crate) busy: Duration,
+    /// From so many pieces on, what waits for another thread is such a queue, too.
+    pub(crate) lag_min: usize,
     /// How late a task may run.
     pub(crate) late: Duration,
     /// Commands that wait for their commit.
@@ -91,12 +95,15 @@ pub(crate) struct Load {
     pub(crate) calls: usize,
     /// Those that nobody has answered yet.
     pub(crate) in_setup: usize,
+    /// How far the slowest thread is behind the main one.
+    pub(crate) lag: Lag,
 }
 
 impl Default for GateLimits {
     fn default() -> GateLimits {
         GateLimits {
             busy: Duration::from_millis(100),
+            lag_min: 1_024,
             late: Duration::from_millis(500),
             backlog_max: 8_192,
             commit_max: Duration::from_secs(3),
@@ -131,16 +138,18 @@ impl Gate {
 
     /// Why a new call can't begin now.
     pub(crate) fn full(&self, now: Instant, load: Load) -> Option<Full> {
-        let Load { backlog, calls, in_setup } = load;
+        let Load { backlog, calls, in_setup, lag } = load;
+        // A thread that the system has put aside for a moment has little to catch up with.
+        let lags = lag.pieces >= self.limits.lag_min && lag.oldest > self.limits.busy;
         if calls >= self.limits.calls_max {
             Some(Full::Calls)
         } else if in_setup >= self.limits.in_setup_max {
             Some(Full::Setup)
         } else if backlog.commands >= self.limits.backlog_max || backlog.oldest > self.limits.commit_max {
             Some(Full::Backlog)
-        } else if self.busy_since.is_some_and(|since| now.since(since) > self.limits.busy) {
+        } else if lags || self.busy_since.is_some_and(|since| now.since(since) > self.limits.busy) {
             Some(Full::Busy)
-        } else if self.is_late {
+        } else if self.is_late || lag.oldest > self.limits.late {
             Some(Full::Late)
         } else {
             None
@@ -152,8 +161,21 @@ impl Gate {
 mod tests {
     use super::*;
 
-    const NONE: Load =
-        Load { backlog: Backlog { commands: 0, oldest: Duration::ZERO }, calls: 0, in_setup: 0 };
+    #[test]
+    fn a_thread_that_is_far_behind_closes_the_gate_and_one_that_paused_does_not() {
+        let full = |pieces, ms| {
+            let lag = Lag { pieces, oldest: Duration::from_millis(ms) };
+            Gate::default().full(Instant::ZERO, Load { lag, ..Load::default() })
+        };
+        assert_eq!([full(5_000, 50), full(20, 200)], [None, None]);
+        assert_eq!([full(5_000, 200), full(20, 600)], [Some(Full::Busy), Some(Full::Late)]);
+    }
+
+    const NONE: Load = Load {
+        backlog: Backlog { commands: 0, oldest: Duration::ZERO, ..Load::default() },
+        calls: 0,
+        in_setup: 0,
+    };
 
     fn at(ms: u64) -> Instant {
         Instant::ZERO + Duration::from_millis(ms)

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use ::media::{PortPair, PortPool};
@@ -71,6 +71,7 @@ pub(crate) struct Home {
     ports: Mutex<PortPool>,
     ears: Mutex<Vec<Box<dyn Task>>>,
     open_ends: AtomicUsize,
+    is_left: AtomicBool,
 }
 
 /// A call that is over, and of which a callee that was given up has said nothing final yet (`Call::has_open_end`).
@@ -102,7 +103,18 @@ impl Home {
             ports: Mutex::new(ports),
             ears: Mutex::default(),
             open_ends: AtomicUsize::new(0),
+            is_left: AtomicBool::new(false),
         }
+    }
+
+    /// It is this node's no more.
+    pub(crate) fn leave(&self) {
+        self.is_left.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether it is this node's no more.
+    pub(crate) fn is_left(&self) -> bool {
+        self.is_left.load(Ordering::SeqCst)
     }
 
     /// Whether a callee would be left alone by who takes this home.

@@ -13,8 +13,8 @@ use machine::museum::planted;
 use tokio::sync::Notify;
 
 use crate::bindings::{Lately, Located};
-use crate::calls::Calls;
 use crate::carrier_registration::CarrierRegistrations;
+use crate::dispatcher::Dispatcher;
 use crate::home::{Home, Homes, Sockets};
 use crate::overload::Overload;
 use crate::probe::Probes;
@@ -32,14 +32,10 @@ const RESTORE_BURST: usize = 32;
 const BIND_AGAIN: Duration = Duration::from_millis(50);
 /// How long the last holder of an address may take to let it go before that is worth a warning.
 const BIND_PATIENCE: Duration = Duration::from_secs(1);
-/// Turns that rebuilt calls get to bind their media ports before packets for them are drawn here.
-const PORT_TURNS: usize = 8;
-/// Turns that calls get to speak before their home is left.
-const LAST_TURNS: usize = 8;
 /// How long a home waits, before it is left, for callees that were given up and may ring yet.
 const OPEN_ENDS_MAX: Duration = Duration::from_secs(1);
 const OPEN_ENDS_POLL: Duration = Duration::from_millis(20);
-/// How often what they proposed is waited for.
+/// How often what its calls proposed is waited for.
 const LAST_ROUNDS: usize = 2;
 
 /// Takes and leaves homes as the cluster gives them.
@@ -47,7 +43,7 @@ pub(crate) struct HomeKeeper {
     pub(crate) site: Arc<Site>,
     pub(crate) homes: Arc<Homes>,
     pub(crate) transport: Arc<TransportLayer>,
-    pub(crate) calls: Arc<Calls>,
+    pub(crate) calls: Arc<Dispatcher>,
     pub(crate) overload: Arc<Overload>,
     pub(crate) switch: Arc<Switch>,
     pub(crate) source_names: Arc<SourceNames>,
@@ -139,17 +135,11 @@ impl HomeKeeper {
             self.site.sleep(OPEN_ENDS_POLL).await;
         }
         home.deafen();
-        // What was heard last is proposed some turns later: a call asks its media first how it was.
         for _ in 0..LAST_ROUNDS {
-            for _ in 0..LAST_TURNS {
-                tokio::task::yield_now().await;
-            }
+            self.calls.settle().await;
             self.site.cluster.barrier().await;
         }
-        for _ in 0..LAST_TURNS {
-            tokio::task::yield_now().await;
-        }
-        self.transport.outbox.flush();
+        self.calls.settle().await;
     }
 
     /// Leaves, then takes.
@@ -204,7 +194,7 @@ impl HomeKeeper {
                 cluster: self.site.cluster.cluster().clone(),
                 home: held.home,
                 undialled: self.undialled.clone(),
-                resting: self.calls.resting.clone(),
+                resting: self.calls.common.resting.clone(),
             }),
             signing: self.signing.clone(),
             secret: self.site.secret,
@@ -231,9 +221,8 @@ impl HomeKeeper {
     /// Brings a home's address to this machine, if it floats.
     async fn bring(&self, address: IpAddr) -> io::Result<()> {
         let Some(addresses) = &self.site.world.addresses else { return Ok(()) };
-        for _ in 0..PORT_TURNS {
-            tokio::task::yield_now().await;
-        }
+        // Rebuilt calls bind their media ports before packets for them are drawn here.
+        self.calls.settle().await;
         addresses.renew(self.site.cluster.cluster().speaks_until());
         addresses.add(address).await
     }
@@ -242,11 +231,12 @@ impl HomeKeeper {
     pub(crate) async fn leave(&self, id: HomeId) {
         let Some(home) = self.homes.remove(id) else { return };
         home.deafen();
+        let left = self.calls.leave(home.clone());
         self.transport.leave(&home);
-        self.calls.leave(&home);
         if let Some(floating) = &self.site.world.addresses {
             floating.remove(home.media).await;
         }
+        left.await;
     }
 
     /// A call of a lost home belongs to another home now: this node's, perhaps.
@@ -282,9 +272,10 @@ impl HomeKeeper {
         records.retain(|it| !planted("ringing-left-behind") || matches!(it.phase, Phase::Answered { .. }));
         let mut count = 0;
         for record in records {
-            let home = self.homes.get(record.home).filter(|_| self.calls.actor(record.id).is_none());
+            let home = self.homes.get(record.home).filter(|_| !self.calls.has(record.id));
             let Some(home) = home else { continue };
-            count += usize::from(self.calls.rebuild(&home, record));
+            self.calls.rebuild(home, record);
+            count += 1;
             if count % RESTORE_BURST == RESTORE_BURST - 1 {
                 tokio::task::yield_now().await;
             }

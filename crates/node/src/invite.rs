@@ -9,7 +9,8 @@ use trunk::{Party, Trunk};
 
 use crate::actor::call::Msg;
 use crate::authenticator::{Admission, Authenticator, Caller};
-use crate::calls::Calls;
+use crate::calls::NewCall;
+use crate::dispatcher::Dispatcher;
 use crate::emergency::EmergencyCalls;
 use crate::forwarding::Forwarding;
 use crate::gate::Full;
@@ -34,7 +35,7 @@ pub(crate) struct Invites {
     pub(crate) overload: Arc<Overload>,
     pub(crate) emergencies: Arc<EmergencyCalls>,
     pub(crate) inquiries: Arc<Inquiries>,
-    pub(crate) calls: Arc<Calls>,
+    pub(crate) calls: Arc<Dispatcher>,
     pub(crate) homes: Arc<Homes>,
 }
 
@@ -89,7 +90,7 @@ impl Invites {
         if planted("copy-admitted") || planted("copy-answered") {
             return false;
         }
-        let Some((call, actor)) = self.calls.by_key(key) else {
+        let Some(call) = self.calls.by_key(key) else {
             return self.responder.replay(incoming) == Standing::Known
                 || self.forwarding.pass_on_copy(Some(*key), incoming);
         };
@@ -99,7 +100,7 @@ impl Invites {
             self.calls.tell(call, Msg::input(Input::Hangup("no quorum")));
             self.overload.refuse_unleased(incoming);
         } else {
-            incoming.deliver(&actor);
+            incoming.deliver(&self.calls, call);
         }
         true
     }
@@ -169,7 +170,7 @@ impl Invites {
         let flow = incoming.flow;
         let arrival = Arrival { invite, flow, party, strip, seed, proof, secures, has_details, findings };
         let begin = self.inquiries.begin(incoming.context, arrival);
-        self.calls.begin(id, Some(key), scope, &home, home.context(), begin);
+        self.calls.begin(NewCall { id, key, party: scope, context: home.context(), home, begin });
     }
 
     /// The home that serves a call: that at which it came, unless another one of this node has the addresses that the regions of

@@ -1,7 +1,8 @@
 //! A whole node in any world: actors around the pure machines, supervision, the switch, the timer wheel,
 //! admission, drain and restart.
 //!
-//! One current-thread runtime carries signalling, actors and consensus; a SIP datagram crosses no thread.
+//! The main thread carries sockets, the switch and consensus, and calls as long as it has time; further threads carry calls
+//! (`dispatcher.rs`).
 //! Everything outside comes through the seams of `env` and [`Resolve`], gathered in [`World`]; the folder
 //! `world` holds the production ones. So the simulation runs this very code.
 //!
@@ -16,6 +17,7 @@ mod archive;
 mod authenticator;
 mod bans;
 mod bindings;
+mod call_directory;
 mod call_table;
 mod call_watch;
 mod calls;
@@ -25,6 +27,7 @@ mod client_request;
 mod clock;
 mod config;
 pub mod disk;
+mod dispatcher;
 mod emergency;
 mod ended_calls;
 mod exposition;
@@ -37,9 +40,11 @@ mod inquiries;
 mod invite;
 mod lease;
 mod locator;
+mod mailbox;
 mod members;
 mod metrics;
 mod node;
+mod outlet;
 mod overload;
 mod paid_calls;
 mod parts;
@@ -64,6 +69,7 @@ mod tally;
 mod tape;
 #[cfg(test)]
 mod tests;
+mod thread_shares;
 mod traces;
 mod traffic;
 mod transport_layer;

@@ -225,9 +225,10 @@ impl NodeHandle {
         if let cluster::Health::Failed(why) = self.cluster().health() {
             return Some(why);
         }
-        // It speaks of itself every second, on the thread that all else runs on.
+        // It speaks of itself every second, on the main thread.
         let own = self.cluster().node();
-        let silent = self.reports().get(&own).map(|(_, ago)| *ago).filter(|ago| *ago > STUCK);
+        let silent = self.reports().get(&own).map(|(_, ago)| *ago);
+        let silent = silent.max(Some(self.parts.calls.lag().oldest)).filter(|ago| *ago > STUCK);
         silent.map(|ago| format!("the node has stood still for {} s", ago.as_secs()))
     }
 

@@ -13,12 +13,10 @@ use cluster::Health;
 use env::BoxFuture;
 use machine::Rng;
 use media::PortRangeError;
-use ractor::{Actor, ActorRef};
 use thiserror::Error;
 use trunk::{Party, Plan, Resource, SipTarget, Transport};
 
 use crate::actor::call::Msg;
-use crate::actor::supervisor::Root;
 use crate::call_watch::{CallNews, CallWatch};
 use crate::chance::Chance;
 use crate::ended_calls::{Audience, EndedCalls};
@@ -41,7 +39,6 @@ pub struct Node;
 #[derive(Clone)]
 pub struct NodeHandle {
     pub(crate) parts: Arc<Parts>,
-    root: ActorRef<()>,
 }
 
 /// Why a node can't start.
@@ -147,10 +144,9 @@ impl Node {
         };
         let parts = Arc::new(Parts::new(site));
         parts.signing.tend();
-        let (root, _) = Actor::spawn(None, Root::new(parts.calls.clone()), ()).await?;
-        parts.calls.supervisors.start(root.get_cell());
+        parts.calls.start().await?;
         listener.attach(&parts);
-        let node = NodeHandle { parts, root };
+        let node = NodeHandle { parts };
         node.run_background();
         let held = node.parts.site.cluster.held();
         let fixed = held.iter().find(|(held, floating)| held.name == own.name && floating.is_none());
@@ -262,7 +258,7 @@ impl NodeHandle {
     /// What is left of calls here when there are none: deadlines, and pairs of media ports.
     pub fn leftovers(&self) -> (usize, usize) {
         let (free, size) = self.parts.homes.free_ports(self.parts.site.now());
-        (self.parts.calls.wheel.len(), size - free)
+        (self.parts.calls.timers(), size - free)
     }
 
     /// An operator ends a call, whichever node carries it; false if none does, or it can't be reached.
@@ -349,11 +345,11 @@ impl NodeHandle {
     /// Ends the node: actors stop, the log is closed.
     pub async fn stop(&self) {
         self.parts.site.readiness.stop();
-        self.parts.transport.outbox.flush();
+        self.parts.transport.flush();
         self.parts.keeper.farewell().await;
         self.parts.site.cluster.cluster().close().await;
         self.parts.transport.streams.close();
-        self.root.stop(None);
+        self.parts.calls.stop();
     }
 
     async fn wait_for_calls(&self, limit: Duration) -> bool {
@@ -379,13 +375,6 @@ impl NodeHandle {
     /// Starts what serves all calls.
     fn run_background(&self) {
         let spawn = &self.parts.site.world.spawn;
-        spawn.spawn("outbox", Box::pin(self.parts.transport.outbox.clone().run()));
-        let calls = self.parts.calls.clone();
-        let fire = move |call| {
-            calls.tell(call, Msg::Due);
-        };
-        let (clock, sleeper) = (self.parts.site.world.clock.clone(), self.parts.site.world.spawn.clone());
-        spawn.spawn("timers", Box::pin(self.parts.calls.wheel.clone().run(clock, sleeper, fire)));
         spawn.spawn("lease", Box::pin(keep_lease(self.parts.clone())));
         spawn.spawn("tick", Box::pin(tick(self.parts.clone())));
         spawn.spawn("report", Box::pin(self.parts.reporter.clone().report()));
@@ -413,9 +402,10 @@ async fn tick(parts: Arc<Parts>) {
         let due = parts.site.now() + TICK;
         parts.site.world.spawn.sleep_until(due).await;
         parts.overload.tick(due);
-        if !parts.calls.sessions.is_empty() {
+        parts.calls.tick();
+        if !parts.calls.common.sessions.is_empty() {
             parts.site.world.relay.poll_events(&mut events);
-            events.drain(..).for_each(|event| parts.calls.sessions.noticed(event));
+            events.drain(..).for_each(|event| parts.calls.common.sessions.noticed(event));
         }
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use call::{InviteKey, route};
 use machine::Instant;
 
-use crate::calls::Calls;
+use crate::dispatcher::Dispatcher;
 use crate::gate::{Full, Gate, Load};
 use crate::lock;
 use crate::metrics::Drop;
@@ -22,7 +22,7 @@ use crate::transport_layer::TransportLayer;
 /// Decides whether there is room, and refuses where there is none.
 pub(crate) struct Overload {
     site: Arc<Site>,
-    calls: Arc<Calls>,
+    calls: Arc<Dispatcher>,
     transport: Arc<TransportLayer>,
     responder: Arc<Responder>,
     gate: Mutex<Gate>,
@@ -33,7 +33,7 @@ impl Overload {
     /// Nothing is refused yet.
     pub(crate) fn new(
         site: Arc<Site>,
-        calls: Arc<Calls>,
+        calls: Arc<Dispatcher>,
         transport: Arc<TransportLayer>,
         responder: Arc<Responder>,
     ) -> Overload {
@@ -63,7 +63,7 @@ impl Overload {
         let now = self.site.now();
         let backlog = self.site.cluster.cluster().proposer().backlog();
         let (calls, in_setup) = self.calls.load();
-        lock(&self.gate).full(now, Load { backlog, calls, in_setup })
+        lock(&self.gate).full(now, Load { backlog, calls, in_setup, lag: self.calls.lag() })
     }
 
     /// Whether this INVITE was refused here before.

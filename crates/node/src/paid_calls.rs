@@ -4,7 +4,7 @@
 use call::{CallId, Input};
 
 use crate::actor::call::Msg;
-use crate::calls::Calls;
+use crate::dispatcher::Dispatcher;
 use crate::site::Site;
 
 /// Money for longer is asked for when it lasts for so long still.
@@ -13,10 +13,10 @@ const RENEW_MS: u64 = 30_000;
 const END_MS: u64 = 500;
 
 /// Looks after the calls of this node.
-pub(crate) fn tend(site: &Site, calls: &Calls) {
+pub(crate) fn tend(site: &Site, calls: &Dispatcher) {
     let now = site.cluster.cluster().time();
     let mut ending = site.cluster.read(|state| state.paid_until(now, RENEW_MS));
-    ending.retain(|(id, ..)| calls.actor(id.original()).is_some());
+    ending.retain(|(id, ..)| calls.has(id.original()));
     let renewed: Vec<CallId> =
         ending.iter().filter(|(_, has_more, _)| *has_more).map(|(id, ..)| *id).collect();
     if !renewed.is_empty() {

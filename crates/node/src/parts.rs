@@ -1,17 +1,19 @@
 //! The parts of a node and how they are put together. Each has its own state, and knows only parts that are made before it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use sip::verdict::Rules;
 use tokio::sync::Notify;
 use transport::{Counters, Streams};
 
 use crate::account_registration::AccountRegistrations;
+use crate::actor::media::MediaSessions;
 use crate::authenticator::Authenticator;
 use crate::bindings::{Lately, Whereabouts};
-use crate::calls::Calls;
+use crate::calls::Common;
 use crate::carrier_registration::CarrierRegistrations;
 use crate::client_request::ClientRequests;
+use crate::dispatcher::Dispatcher;
 use crate::emergency::EmergencyCalls;
 use crate::forwarding::Forwarding;
 use crate::home::Homes;
@@ -30,7 +32,6 @@ use crate::signing_key::SigningKey;
 use crate::site::Site;
 use crate::source_names::SourceNames;
 use crate::switch::{StreamSink, Switch};
-use crate::tape::Tape;
 use crate::transport_layer::TransportLayer;
 use crate::unmatched::Unmatched;
 
@@ -49,7 +50,7 @@ pub(crate) struct Parts {
     pub(crate) carriers: Arc<CarrierRegistrations>,
     pub(crate) probes: Arc<Probes>,
     pub(crate) emergencies: Arc<EmergencyCalls>,
-    pub(crate) calls: Arc<Calls>,
+    pub(crate) calls: Arc<Dispatcher>,
     pub(crate) overload: Arc<Overload>,
     pub(crate) switch: Arc<Switch>,
     pub(crate) keeper: Arc<HomeKeeper>,
@@ -143,7 +144,7 @@ struct Base {
     locator: Arc<Locator>,
     requests: Arc<ClientRequests>,
     emergencies: Arc<EmergencyCalls>,
-    calls: Arc<Calls>,
+    calls: Arc<Dispatcher>,
     overload: Arc<Overload>,
 }
 
@@ -153,24 +154,25 @@ impl Base {
         let lease = Arc::new(Lease::new(site.clone()));
         let forwarding = Arc::new(Forwarding::new(site.clone()));
         let (counters, streams) = streams(&site, sink);
-        let witness = site.tape.clone().map(Tape::witness);
         let (to_homes, to_lease, to_others) = (homes.clone(), lease.clone(), forwarding.clone());
-        let transport = TransportLayer::new(counters, streams, to_homes, to_lease, to_others, witness);
+        let transport = TransportLayer::new(&site, counters, streams, to_homes, to_lease, to_others);
         let transport = Arc::new(transport);
         let responses = Arc::new(ResponseCache::new(site.config.times.give_up()));
         let responder = Arc::new(Responder::new(site.clone(), transport.clone(), responses.clone()));
         let locator = Arc::new(Locator::new(site.clone()));
         let requests = Arc::new(ClientRequests::new(site.clone(), transport.clone()));
         let emergencies = Arc::new(EmergencyCalls::new(site.clone(), homes.clone()));
-        let calls = Arc::new(Calls::new(
-            site.clone(),
-            homes.clone(),
-            lease.clone(),
-            transport.clone(),
-            locator.clone(),
-            emergencies.clone(),
-            responses.clone(),
-        ));
+        let common = Common {
+            homes: homes.clone(),
+            lease: lease.clone(),
+            locator: locator.clone(),
+            emergencies: emergencies.clone(),
+            responses: responses.clone(),
+            sessions: MediaSessions::default(),
+            directory: Mutex::default(),
+            resting: Lately::new(site.world.clock.clone()),
+        };
+        let calls = Arc::new(Dispatcher::new(&site, common, &transport));
         let overload = Overload::new(site.clone(), calls.clone(), transport.clone(), responder.clone());
         let overload = Arc::new(overload);
         Base {

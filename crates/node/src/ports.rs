@@ -44,7 +44,7 @@ impl<'a> PortsOf<'a> {
 
     /// Binds the pairs and gives the call a media session over them; false if another program has one.
     fn open(&self, taken: Vec<PortPair>, ports: &Ports) -> bool {
-        let session = self.calls.sessions.name(self.call);
+        let session = self.calls.common.sessions.name(self.call);
         if !bind(&self.calls.site, self.home, session, 0, ports) {
             // They rest before they are tried again.
             self.home.release_ports(self.now, &taken);
@@ -172,7 +172,7 @@ impl Calls {
         if known.is_some() {
             return known;
         }
-        let session = self.sessions.name(id);
+        let session = self.common.sessions.name(id);
         Some((session, self.spawn_media(session, &party)?))
     }
 
@@ -184,7 +184,7 @@ impl Calls {
         if let Some(live) = lock(&self.table).get_mut(session.call) {
             live.media = Some((session, actor.clone()));
         }
-        if self.sessions.insert(session, actor.clone()) {
+        if self.common.sessions.insert(session, actor.clone()) {
             add(&self.site.metrics.media);
         }
         Some(actor)

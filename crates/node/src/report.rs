@@ -13,7 +13,7 @@ use cluster::detector::Liveness;
 use cluster::log::{SYNC_BOUNDS_US, SyncSample};
 use machine::Instant;
 
-use crate::calls::Calls;
+use crate::dispatcher::Dispatcher;
 use crate::home_keeper::HomeKeeper;
 use crate::lock;
 use crate::site::Site;
@@ -70,7 +70,7 @@ const SPAN: Duration = Duration::from_secs(10);
 /// Tells the other nodes how this one is, and hears how they are.
 pub(crate) struct Reporter {
     site: Arc<Site>,
-    calls: Arc<Calls>,
+    calls: Arc<Dispatcher>,
     keeper: Arc<HomeKeeper>,
     reports: Mutex<NodeReports>,
     pub(crate) traces: Arc<Traces>,
@@ -78,7 +78,7 @@ pub(crate) struct Reporter {
 
 impl Reporter {
     /// Nobody has said anything yet.
-    pub(crate) fn new(site: Arc<Site>, calls: Arc<Calls>, keeper: Arc<HomeKeeper>) -> Reporter {
+    pub(crate) fn new(site: Arc<Site>, calls: Arc<Dispatcher>, keeper: Arc<HomeKeeper>) -> Reporter {
         let traces = Arc::new(Traces::new(site.clone()));
         Reporter { site, calls, keeper, reports: Mutex::default(), traces }
     }

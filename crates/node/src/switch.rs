@@ -9,7 +9,6 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 use call::{CallId, Context, Flow, Input, NodeId, route};
 use machine::museum::planted;
-use ractor::ActorRef;
 use sip::verdict::{self, Rules, Verdict};
 use sip::{Framing, Message, Method, OwnedMessage, ParseError};
 use transport::{Peer, Sink, Standing};
@@ -19,8 +18,8 @@ use crate::account_registration::AccountRegistrations;
 use crate::actor::call::Msg;
 use crate::authenticator::Authenticator;
 use crate::bindings::{Lately, UNDIALLED, Whereabouts};
-use crate::calls::Calls;
 use crate::client_request::{ClientRequests, Heard};
+use crate::dispatcher::Dispatcher;
 use crate::forwarding::{Forwarded, Forwarding};
 use crate::home::{Home, Homes};
 use crate::invite::Invites;
@@ -48,11 +47,11 @@ impl Incoming<'_> {
     }
 
     /// Hands it to a call's actor.
-    pub(crate) fn deliver(&self, actor: &ActorRef<Msg>) {
+    pub(crate) fn deliver(&self, calls: &Dispatcher, call: CallId) {
         let message = self.message.to_owned();
         let input = Input::Received { message, flow: self.flow };
         // An actor that just failed: the peer retransmits, and the restored one answers.
-        let _ = actor.send_message(Msg::input(input));
+        calls.tell(call, Msg::input(input));
     }
 }
 
@@ -65,7 +64,7 @@ pub(crate) struct Switch {
     pub(crate) responder: Arc<Responder>,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) requests: Arc<ClientRequests>,
-    pub(crate) calls: Arc<Calls>,
+    pub(crate) calls: Arc<Dispatcher>,
     pub(crate) invites: Invites,
     pub(crate) registrations: Arc<AccountRegistrations>,
     /// Where accounts are registered, for whoever asks what we are.
@@ -151,9 +150,9 @@ impl Switch {
             return Standing::Known;
         }
         let call = route::response(&incoming.message);
-        match call.and_then(|call| self.calls.actor(call)) {
-            Some(actor) => {
-                incoming.deliver(&actor);
+        match call.filter(|call| self.calls.has(*call)) {
+            Some(call) => {
+                incoming.deliver(&self.calls, call);
                 Standing::Known
             }
             None if call.is_some_and(|call| self.forwarding.pass_on(call, incoming)) => Standing::Known,
@@ -190,7 +189,7 @@ impl Switch {
         let message = &incoming.message;
         let is_ack = message.method() == Some(Method::Ack);
         let call = route::request(message);
-        let Some(actor) = call.and_then(|call| self.calls.actor(call)) else {
+        let Some(call) = call.filter(|call| self.calls.has(*call)) else {
             if call.is_some_and(|call| self.forwarding.pass_on(call, incoming)) {
                 return Standing::Known;
             }
@@ -211,7 +210,7 @@ impl Switch {
             return if known { Standing::Known } else { Standing::Stranger };
         };
         if self.responder.accepts(incoming, &self.rules) {
-            incoming.deliver(&actor);
+            incoming.deliver(&self.calls, call);
         }
         Standing::Known
     }
@@ -240,7 +239,7 @@ impl Switch {
     fn cancel(&self, incoming: &Incoming<'_>) {
         let key = route::invite_key(&incoming.context.secret, &incoming.message);
         match key.and_then(|key| self.calls.by_key(&key)) {
-            Some((_, actor)) => incoming.deliver(&actor),
+            Some(call) => incoming.deliver(&self.calls, call),
             None if self.responder.replay(incoming) == Standing::Known => {}
             None if self.forwarding.pass_on_copy(key, incoming) => {}
             // RFC 3261 §9.2: nothing to cancel.
@@ -289,7 +288,7 @@ impl Switch {
         let named = if view.is_request() { route::request(&view) } else { route::response(&view) };
         let call = named.or_else(|| {
             let key = route::invite_key(&self.site.secret, &view)?;
-            self.calls.by_key(&key).map(|(call, _)| call)
+            self.calls.by_key(&key)
         });
         if let Some(call) = call {
             self.calls.tell(call, Msg::input(Input::Received { message, flow }));

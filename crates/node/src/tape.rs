@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use env::Clock;
+use env::{Clock, Outgoing};
 use syscall::SharedMemory;
 use tokio::sync::Semaphore;
 use trace::{Found, Head, Records, Ring, Search, Way, is_of_a_call};
@@ -139,15 +139,6 @@ impl Tape {
         }
     }
 
-    /// Sees the datagrams that leave.
-    pub(crate) fn witness(self: Arc<Tape>) -> Witness {
-        Box::new(move |local, datagrams| {
-            for datagram in datagrams {
-                self.left((Transport::Udp, local, datagram.to), &datagram.bytes);
-            }
-        })
-    }
-
     /// Since when messages of calls are kept, in microseconds since 1970; nothing if there is none.
     pub(crate) fn since_us(&self) -> Option<u64> {
         let mut piece = Vec::new();
@@ -182,6 +173,22 @@ impl Tape {
             if !search.again() {
                 return search.end();
             }
+        }
+    }
+}
+
+impl Witness for Tape {
+    fn now(&self) -> u64 {
+        Tape::now(self)
+    }
+
+    fn saw(&self, at_us: u64, local: SocketAddr, datagrams: &[Outgoing]) {
+        for datagram in datagrams {
+            self.keep(
+                &self.calls,
+                head(at_us, Way::Out, (Transport::Udp, local, datagram.to)),
+                &datagram.bytes,
+            );
         }
     }
 }

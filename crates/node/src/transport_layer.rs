@@ -16,6 +16,7 @@ use crate::held_sends::HeldSends;
 use crate::home::{Home, Homes, Sockets};
 use crate::lease::{LOOKS, Lease};
 use crate::lock;
+use crate::site::Site;
 
 /// For how many looks at the lease messages wait for the next: for as long as a silent node counts as alive.
 const LOOKS_MAX: u32 = LOOKS;
@@ -23,7 +24,9 @@ const LOOKS_MAX: u32 = LOOKS;
 /// Where all messages of a node leave.
 pub(crate) struct TransportLayer {
     pub(crate) counters: Arc<Counters>,
+    /// The datagrams of the main thread, and those of each further one.
     pub(crate) outbox: Arc<Outbox>,
+    pub(crate) further: Vec<Arc<Outbox>>,
     pub(crate) streams: Streams,
     homes: Arc<Homes>,
     lease: Arc<Lease>,
@@ -35,27 +38,36 @@ pub(crate) struct TransportLayer {
 impl TransportLayer {
     /// The layer over these streams, without sockets.
     pub(crate) fn new(
+        site: &Site,
         counters: Arc<Counters>,
         streams: Streams,
         homes: Arc<Homes>,
         lease: Arc<Lease>,
         forwarding: Arc<Forwarding>,
-        witness: Option<Witness>,
     ) -> TransportLayer {
-        let speaker = lease.clone();
-        let may_speak = move |local: SocketAddr| speaker.may_speak_from(local);
-        let outbox = Arc::new(Outbox::new(counters.clone(), Box::new(may_speak)).seen_by(witness));
-        TransportLayer { counters, outbox, streams, homes, lease, forwarding, held: Mutex::default() }
+        let outbox = || {
+            let speaker = lease.clone();
+            let may_speak = move |local: SocketAddr| speaker.may_speak_from(local);
+            let witness = site.tape.clone().map(|tape| tape as Arc<dyn Witness>);
+            Arc::new(Outbox::new(counters.clone(), Box::new(may_speak)).seen_by(witness))
+        };
+        let (outbox, further) = (outbox(), site.world.threads.iter().map(|_| outbox()).collect());
+        TransportLayer {
+            counters,
+            outbox,
+            further,
+            streams,
+            homes,
+            lease,
+            forwarding,
+            held: Mutex::default(),
+        }
     }
 
-    /// Sends a message.
+    /// Sends a message from the main thread.
     pub(crate) fn send(&self, flow: Flow, bytes: Bytes) {
         match flow.transport {
-            Transport::Udp => {
-                if !self.outbox.push(flow.local, flow.remote, bytes.clone()) {
-                    self.forwarding.leave_by_holder(&flow, &bytes);
-                }
-            }
+            Transport::Udp => self.send_datagram(&self.outbox, flow, bytes),
             Transport::Tcp | Transport::Tls if !self.lease.may_speak_from(flow.local) => {
                 lock(&self.held).hold(flow, bytes);
             }
@@ -67,6 +79,22 @@ impl TransportLayer {
                 self.send_over_stream(flow, bytes);
             }
         }
+    }
+
+    /// Sends a datagram by the outbox of a thread.
+    pub(crate) fn send_datagram(&self, outbox: &Outbox, flow: Flow, bytes: Bytes) {
+        if !outbox.push(flow.local, flow.remote, bytes.clone()) {
+            self.forwarding.leave_by_holder(&flow, &bytes);
+        }
+    }
+
+    /// Hands over the datagrams of all threads.
+    pub(crate) fn flush(&self) {
+        self.outboxes().for_each(|outbox| outbox.flush());
+    }
+
+    fn outboxes(&self) -> impl Iterator<Item = &Arc<Outbox>> {
+        std::iter::once(&self.outbox).chain(&self.further)
     }
 
     /// Sends over streams what may be sent now, in its order.
@@ -94,26 +122,30 @@ impl TransportLayer {
 
     /// A look now and then at what waits for the lease: it leaves, or is forgotten after too many.
     pub(crate) fn look(&self) {
-        self.outbox.look(LOOKS_MAX);
+        self.outboxes().for_each(|outbox| outbox.look(LOOKS_MAX));
         self.send_held();
         lock(&self.held).look(LOOKS_MAX);
     }
 
     /// What leaves from a home's addresses is queued from now on.
     pub(crate) fn bind(&self, sockets: &Sockets) {
-        sockets.datagrams.iter().for_each(|socket| self.outbox.add(socket.clone()));
+        for outbox in self.outboxes() {
+            sockets.datagrams.iter().for_each(|socket| outbox.add(socket.clone()));
+        }
     }
 
     /// A home's addresses are this machine's: what is queued there leaves.
     pub(crate) fn open(&self, sockets: &Sockets) {
-        sockets.addresses.iter().for_each(|(_, at)| self.outbox.open(*at));
+        for outbox in self.outboxes() {
+            sockets.addresses.iter().for_each(|(_, at)| outbox.open(*at));
+        }
     }
 
     /// Nothing leaves from a home any more; its connections are closed.
     pub(crate) fn leave(&self, home: &Home) {
         let addresses = home.context().addresses.clone();
         for (_, at) in &addresses {
-            self.outbox.remove(*at);
+            self.outboxes().for_each(|outbox| outbox.remove(*at));
             lock(&self.held).forget(*at);
         }
         self.streams.close_where(|local| addresses.iter().any(|(_, at)| *at == local));

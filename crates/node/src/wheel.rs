@@ -1,4 +1,4 @@
-//! One timer wheel per node: every call's next deadline in one ordered set, and one task that sleeps.
+//! One timer wheel per thread: every call's next deadline in one ordered set, and one task that sleeps.
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;

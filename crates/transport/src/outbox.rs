@@ -13,21 +13,26 @@ use futures::task::AtomicWaker;
 
 use crate::{Counters, lock};
 
-/// Where all datagrams of a node leave. `push` queues; the task of [`Outbox::run`] is woken once and runs
+/// Where all datagrams of a thread leave. `push` queues; the task of [`Outbox::run`] is woken once and runs
 /// after everything that was already ready, so that one burst leaves in one batch.
 pub struct Outbox {
     lanes: Mutex<Vec<Lane>>,
     waker: AtomicWaker,
     counters: Arc<Counters>,
     may_speak: MaySpeak,
-    witness: Option<Witness>,
+    witness: Option<Arc<dyn Witness>>,
 }
 
 /// Whether anything may leave from an address of ours now.
 pub type MaySpeak = Box<dyn Fn(SocketAddr) -> bool + Send + Sync>;
 
-/// Sees the datagrams that the network has taken, with the address of ours that they left from.
-pub type Witness = Box<dyn Fn(SocketAddr, &[Outgoing]) + Send + Sync>;
+/// Sees the datagrams that the network has taken.
+pub trait Witness: Send + Sync {
+    /// Its time. It is asked before they leave: another thread may read the answer before the system call has returned.
+    fn now(&self) -> u64;
+    /// These left from an address of ours at that time.
+    fn saw(&self, at: u64, local: SocketAddr, datagrams: &[Outgoing]);
+}
 
 struct Lane {
     socket: Arc<dyn Datagrams>,
@@ -54,7 +59,7 @@ impl Outbox {
 
     /// The same, seen by this witness.
     #[must_use]
-    pub fn seen_by(self, witness: Option<Witness>) -> Outbox {
+    pub fn seen_by(self, witness: Option<Arc<dyn Witness>>) -> Outbox {
         Outbox { witness, ..self }
     }
 
@@ -159,10 +164,11 @@ impl Outbox {
     }
 
     fn hand_over(&self, lane: &Lane, datagrams: &[Outgoing]) -> usize {
+        let witness = self.witness.as_ref().map(|witness| (witness, witness.now()));
         let taken = lane.socket.send(datagrams);
         Counters::add(&self.counters.datagrams_out, taken);
-        if let Some(witness) = &self.witness {
-            witness(lane.local, datagrams.get(..taken).unwrap_or(datagrams));
+        if let Some((witness, at)) = witness {
+            witness.saw(at, lane.local, datagrams.get(..taken).unwrap_or(datagrams));
         }
         taken
     }

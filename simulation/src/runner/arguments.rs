@@ -98,6 +98,9 @@ impl Arguments {
                 }
                 "--only" => read.cut.only = Some(Kind::named(value)?),
                 "--manner" => read.cut.manner = Some(Choice::named(value)?),
+                "--nodes" => {
+                    read.cut.nodes = Some(value.parse().ok().filter(|nodes| (3..=15).contains(nodes))?)
+                }
                 "--calls" => read.cut.calls = Some(value.parse().ok()?),
                 "--rate" => read.rate = value.parse().ok().filter(|rate| *rate > 0)?,
                 "--plant" => read.plant = Some(value.clone()),
@@ -125,6 +128,9 @@ pub fn cut_words(cut: &Cut) -> String {
         let _ =
             write!(words, " --faults {}", if list.is_empty() { "none".to_owned() } else { list.join(",") });
     }
+    if let Some(nodes) = cut.nodes {
+        let _ = write!(words, " --nodes {nodes}");
+    }
     if let Some(calls) = cut.calls {
         let _ = write!(words, " --calls {calls}");
     }
@@ -151,6 +157,7 @@ mod tests {
             "--manner fork",
             "--manner rude --calls 2",
             "--calls 1",
+            "--nodes 9 --calls 1",
             "",
         ] {
             let read = parse(line).expect("it is good");
@@ -168,6 +175,7 @@ mod tests {
             "--minutes -1",
             "--faults a",
             "--only x",
+            "--nodes 2",
             "--manner x",
         ] {
             assert!(parse(line).is_none(), "{line}");

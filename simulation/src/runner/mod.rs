@@ -20,7 +20,7 @@ use arguments::Arguments;
 pub use ladder::Ladder;
 
 const USAGE: &str = "\
-usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--faults 0,2] [--calls N] [--trace FILE] [--digest]
+usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faults 0,2] [--calls N] [--trace FILE] [--digest]
                       [--svg FILE [--call N]] [--log FILTER]
                                        one world; says what was wrong, and shows the call that it befell. --log info (or
                                        cluster=debug, …) has what the nodes log on stderr

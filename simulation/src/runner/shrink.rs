@@ -27,7 +27,11 @@ pub fn shrink(seed: u64, cut: &Cut) -> ExitCode {
         println!("{}{}: {}", seed, cut_words(cut), if same { "fails so too" } else { "does not" });
         same
     };
-    let all = || Plan::of(seed, &Cut { only: cut.only, manner: cut.manner, ..Cut::default() }).faults.len();
+    let all = || {
+        Plan::of(seed, &Cut { only: cut.only, manner: cut.manner, nodes: cut.nodes, ..Cut::default() })
+            .faults
+            .len()
+    };
     let mut faults: BTreeSet<usize> = cut.faults.clone().unwrap_or_else(|| (0..all()).collect());
     for fault in faults.clone() {
         let mut fewer = faults.clone();

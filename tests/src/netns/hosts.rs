@@ -213,7 +213,7 @@ impl Hosts {
         let peers = NODES.map(|it| format!("\"{it}@{}:7000\"", self.net.address(Self::host(it))));
         let peers = peers.join(", ");
         let mut file = format!(
-            "[node]\nid = {node}\nname = \"node-{node}\"\ndata_dir = \"data-{node}\"\n\n\
+            "[node]\nid = {node}\nthreads = 2\nname = \"node-{node}\"\ndata_dir = \"data-{node}\"\n\n\
              [sip]\nlisten = [\"udp://{own}:5060\"]\ndomain = \"banyan.test\"\n\n\
              [media]\naddress = \"{own}\"\nports = \"{PORTS}\"\n\n[http]\nlisten = \"{HTTP}\"\n\n\
              [cluster]\nlisten = \"{own}:7000\"\npeers = [{peers}]\nsecret_file = \"cluster.key\"\n\

@@ -21,7 +21,8 @@ fn instead(program: &str) -> Vec<String> {
 fn t70_a_cluster_of_the_first_release_is_upgraded_node_by_node_with_calls_up() {
     let first =
         std::env::var("BANYAN_FIRST").expect("`cargo xtask prove --only upgrade` names the first release");
-    let setup = Setup { detect: Duration::from_secs(2), launcher: instead(&first), ..Setup::default() };
+    let setup =
+        Setup { detect: Duration::from_secs(2), threads: 0, launcher: instead(&first), ..Setup::default() };
     let mut cluster = Trio::start(&setup, office);
     let mut placed = 0;
     for id in 1..=3 {

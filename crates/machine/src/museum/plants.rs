@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 104] = [
+pub static PLANTS: [Plant; 106] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -29,6 +29,13 @@ pub static PLANTS: [Plant; 104] = [
         "calls of a home that moved live on at its former holder, timers and all",
         "kamailio/kamailio#3656, #2080",
         6,
+    ),
+    plant("threads-keep-a-lost-home", "only the main thread hears that a home is another node's", "I-7", 1),
+    plant(
+        "message-overtakes-its-call",
+        "a message goes to its actor past the queue of that thread",
+        "one order for all threads",
+        1,
     ),
     plant("lease-ignored", "a node speaks without a lease", "I-33", 1),
     plant("lease-counts-from-the-answer", "a lease counts from the answer and not from the asking", "I-7", 2),

@@ -226,7 +226,7 @@ impl CallActor {
     /// would end for its silence what could not be heard.
     fn is_mute(&self, state: &State) -> bool {
         let local = SocketAddr::new(state.home.media, 0);
-        !self.calls.lease.may_speak_from(local)
+        !self.calls.common.lease.may_speak_from(local)
             && !state.committer.is_node()
             && !planted("deadlines-while-mute")
     }
@@ -238,9 +238,9 @@ impl CallActor {
         while let Some(output) = call.poll_output() {
             match output {
                 Output::Send { flow, bytes } if state.committer.is_node() => {
-                    self.calls.transport.send_unleased(flow, bytes);
+                    self.calls.outlet.send_unleased(flow, bytes);
                 }
-                Output::Send { flow, bytes } => self.calls.transport.send(flow, bytes),
+                Output::Send { flow, bytes } => self.calls.outlet.send(&state.home, flow, bytes),
                 Output::Propose(command) => {
                     self.calls.propose(&state.committer, state.id, &state.home, command);
                 }
@@ -285,7 +285,7 @@ impl CallActor {
         input: impl FnOnce(Vec<Hop>) -> Input + Send + 'static,
     ) {
         let me = me.clone();
-        let found = self.calls.locator.clone().locate(home.context(), wanted, draw);
+        let found = self.calls.common.locator.clone().locate(home.context(), wanted, draw);
         self.calls.site.spawn("locate", async move {
             let _ = me.send_message(Msg::input(input(found.await)));
         });

@@ -183,7 +183,7 @@ impl MediaActor {
             ingress = ingress.or_else(|| quality(&figures.ingress));
             egress = egress.or_else(|| quality(&figures.egress));
         }
-        if self.calls.sessions.remove(session) {
+        if self.calls.common.sessions.remove(session) {
             sub(&self.calls.site.metrics.media);
         }
         let _ = call.send_message(call::Msg::input(Input::Quality { ingress, egress }));

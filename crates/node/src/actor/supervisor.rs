@@ -6,23 +6,18 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, SupervisionEvent};
+use ractor::{
+    Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, SpawnErr, SupervisionEvent,
+};
 use trunk::Name;
 
 use crate::calls::Calls;
 use crate::lock;
 use crate::metrics::{add, sub};
 
-/// The root of the node's actors.
-pub(crate) struct Root {
+/// The root of a thread's actors.
+struct Root {
     calls: Arc<Calls>,
-}
-
-impl Root {
-    /// A root for this node.
-    pub(crate) fn new(calls: Arc<Calls>) -> Root {
-        Root { calls }
-    }
 }
 
 impl Actor for Root {
@@ -95,7 +90,7 @@ impl Actor for PartySupervisor {
     }
 }
 
-/// The supervisors of a node, one for each trunk or gateway that has had a call.
+/// The supervisors of a thread, one for each trunk or gateway that has had a call.
 #[derive(Default)]
 pub(crate) struct Supervisors {
     root: OnceLock<ActorCell>,
@@ -104,8 +99,15 @@ pub(crate) struct Supervisors {
 
 impl Supervisors {
     /// Calls may begin from now on.
-    pub(crate) fn start(&self, root: ActorCell) {
-        let _ = self.root.set(root);
+    pub(crate) fn start(&self, calls: &Arc<Calls>) -> Result<(), SpawnErr> {
+        let (root, _) = ActorRuntime::spawn_instant(None, Root { calls: calls.clone() }, ())?;
+        let _ = self.root.set(root.get_cell());
+        Ok(())
+    }
+
+    /// All actors of the thread end.
+    pub(crate) fn stop(&self) {
+        self.root.get().into_iter().for_each(|root| root.stop(None));
     }
 
     /// The supervisor of a trunk's or gateway's calls; made when it is first needed. None while the node stops.

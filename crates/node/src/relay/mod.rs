@@ -62,6 +62,7 @@ impl Shared {
 type SharedSession = Arc<Mutex<Option<RelaySession>>>;
 
 /// An entry as the control side knows it.
+#[derive(Clone)]
 struct Installed {
     session: SharedSession,
     sockets: Arc<Sockets>,
@@ -112,8 +113,9 @@ impl SocketRelay {
 
     /// Binds what an entry needs, keeping sockets that are bound already.
     fn put(&self, id: RelayId, entry: RelayEntry, keep_session: bool) -> io::Result<()> {
-        let mut entries = lock(&self.entries);
-        let old = entries.get(&id);
+        // An entry is changed by the thread of its call alone, and the others need not wait while that binds.
+        let old = lock(&self.entries).get(&id).cloned();
+        let old = old.as_ref();
         let sockets = match old {
             Some(old) if old.sockets.serve(&entry) => Arc::clone(&old.sockets),
             _ => Arc::new(Sockets::bind(&entry, old.map(|old| &*old.sockets), &self.floating)?),
@@ -131,7 +133,7 @@ impl SocketRelay {
                     }
                     return Ok(());
                 }
-                self.hand_over(&mut entries, id, Installed { session, sockets });
+                self.hand_over(id, Installed { session, sockets });
             }
             old => {
                 if let Some(old) = old {
@@ -140,20 +142,20 @@ impl SocketRelay {
                 let session = RelaySession::new(now, id, entry);
                 let session = if self.shared.sound.is_some() { session.copying() } else { session };
                 let session = Arc::new(Mutex::new(Some(session)));
-                self.hand_over(&mut entries, id, Installed { session, sockets });
+                self.hand_over(id, Installed { session, sockets });
             }
         }
         Ok(())
     }
 
     /// Gives a new or changed entry to its thread.
-    fn hand_over(&self, entries: &mut BTreeMap<RelayId, Installed>, id: RelayId, installed: Installed) {
+    fn hand_over(&self, id: RelayId, installed: Installed) {
         let Some(shard) = self.shard(id) else { return };
-        if entries.contains_key(&id) {
+        let before = lock(&self.entries).insert(id, installed.clone());
+        if before.is_some() {
             shard.tell(Change::Remove(id));
         }
-        shard.tell(Change::Add(id, Arc::clone(&installed.session), Arc::clone(&installed.sockets)));
-        entries.insert(id, installed);
+        shard.tell(Change::Add(id, installed.session, installed.sockets));
     }
 }
 

@@ -12,6 +12,7 @@ use trunk::Transport;
 
 use crate::disk::FileDisk;
 use crate::relay::SocketRelay;
+use crate::world::CallThread;
 use crate::{Documents, Node, NodeConfig, NodeHandle, SystemClock, World};
 
 /// Nothing on loopback takes this long, on however busy a machine.
@@ -25,6 +26,7 @@ pub(crate) struct Bench {
     pub(crate) second: SocketAddr,
     pub(crate) caller: Peer,
     pub(crate) callee: Peer,
+    _thread: CallThread,
     _directory: tempfile::TempDir,
 }
 
@@ -47,15 +49,21 @@ impl Bench {
         let clock = Arc::new(SystemClock::start());
         let disk = FileDisk::open(directory.path()).expect("the directory is ours");
         let relay = SocketRelay::start(1, clock.clone()).expect("a thread");
-        let world = World { documents, ..World::system(clock, Arc::new(disk), Arc::new(relay)) };
+        // The first call goes to this thread, the second stays on the main one, and so on.
+        let thread = CallThread::start(1, clock.clone()).expect("a thread");
+        let world = World {
+            documents,
+            threads: vec![thread.spawn()],
+            ..World::system(clock, Arc::new(disk), Arc::new(relay))
+        };
         let at = |ip: [u8; 4]| SocketAddr::new(IpAddr::from(ip), 0);
         let listen = [Transport::Udp, Transport::Tcp, Transport::Udp].map(|over| (over, at([127, 0, 0, 1])));
-        let config = NodeConfig::new(NodeId(1), "test", listen.to_vec());
+        let config = NodeConfig { even_threads: true, ..NodeConfig::new(NodeId(1), "test", listen.to_vec()) };
         let node = Node::start(world, config).await.expect("a node on free ports");
         let (caller, callee) = (Peer::bind(at([127, 0, 0, 2])).await, Peer::bind(at([127, 0, 0, 3])).await);
         let addresses = node.addresses();
         let [(_, sip), _, (_, second)] = addresses[..] else { panic!("{addresses:?}") };
-        Bench { node, sip, second, caller, callee, _directory: directory }
+        Bench { node, sip, second, caller, callee, _thread: thread, _directory: directory }
     }
 
     /// Applies the usual resources and `more`.
@@ -104,6 +112,11 @@ impl Bench {
     pub(crate) async fn resend_bye(&self, dialog: &Dialog) {
         let bye = request("BYE", &dialog.name, 2, self.caller.at, &dialog.to, "");
         self.caller.send(self.sip, &bye).await;
+    }
+
+    /// The actor that carries a call.
+    pub(crate) fn actor(&self, call: CallId) -> Option<ractor::ActorId> {
+        Some(self.node.parts.calls.of(call)?.actor(call)?.get_id())
     }
 
     /// Waits until something holds.

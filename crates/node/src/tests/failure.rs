@@ -13,17 +13,17 @@ async fn a_call_whose_actor_panics_is_rebuilt_and_answers_a_bye() {
     let bench = Bench::start().await;
     let (failing, other) = (bench.answered("failing").await, bench.answered("other").await);
     let calls = bench.node.parts.calls.clone();
-    let before = calls.actor(failing.call).expect("live").get_id();
-    let neighbour = calls.actor(other.call).expect("live").get_id();
+    let before = bench.actor(failing.call).expect("live");
+    let neighbour = bench.actor(other.call).expect("live");
 
     assert!(calls.tell(failing.call, Msg::Panic));
     bench
         .until("the call has another actor", || {
-            calls.actor(failing.call).is_some_and(|actor| actor.get_id() != before)
+            bench.actor(failing.call).is_some_and(|actor| actor != before)
         })
         .await;
     bench.hang_up(&failing).await;
-    assert_eq!(calls.actor(other.call).expect("live").get_id(), neighbour);
+    assert_eq!(bench.actor(other.call).expect("live"), neighbour);
     bench.hang_up(&other).await;
 
     bench.until("no call is left", || bench.node.calls() == 0).await;
@@ -40,12 +40,10 @@ async fn a_call_whose_actor_panics_twice_is_released_with_a_record() {
     let bench = Bench::start().await;
     let dialog = bench.answered("failing").await;
     let calls = bench.node.parts.calls.clone();
-    let first = calls.actor(dialog.call).expect("live").get_id();
+    let first = bench.actor(dialog.call).expect("live");
     assert!(calls.tell(dialog.call, Msg::Panic));
     bench
-        .until("the call has another actor", || {
-            calls.actor(dialog.call).is_some_and(|actor| actor.get_id() != first)
-        })
+        .until("the call has another actor", || bench.actor(dialog.call).is_some_and(|actor| actor != first))
         .await;
     assert!(calls.tell(dialog.call, Msg::Panic));
     bench.until("the call is released", || bench.node.calls() == 0).await;
@@ -81,8 +79,7 @@ async fn a_draining_node_takes_no_call_and_ends_those_that_stay() {
 async fn a_call_whose_outcome_is_lost_goes_on_from_its_record() {
     let bench = Bench::start().await;
     let (unsure, other) = (bench.answered("unsure").await, bench.answered("other").await);
-    let calls = bench.node.parts.calls.clone();
-    let actor = |call| calls.actor(call).map(|actor| actor.get_id());
+    let actor = |call| bench.actor(call);
     let (before, neighbour) = (actor(unsure.call), actor(other.call));
     let mut listener = ApplyListener::default();
     listener.attach(&bench.node.parts);

@@ -21,7 +21,7 @@ pub use behind::step_behind_calls;
 pub use network::SystemNetwork;
 pub(crate) use network::bind_early;
 pub use resolve::SystemResolve;
-pub use runtime::{SystemEntropy, TokioSpawn};
+pub use runtime::{CallThread, SystemEntropy, TokioSpawn};
 pub use web::{Web, agent};
 
 /// Everything outside a node.
@@ -31,8 +31,10 @@ pub struct World {
     pub clock: Arc<dyn Clock>,
     /// Chance.
     pub entropy: Arc<dyn Entropy>,
-    /// Tasks.
+    /// Tasks of the main thread.
     pub spawn: Arc<dyn Spawn>,
+    /// Further threads that may carry calls.
+    pub threads: Vec<Arc<dyn Spawn>>,
     /// Sockets.
     pub network: Arc<dyn Network>,
     /// Files.
@@ -60,6 +62,7 @@ impl World {
             disk,
             relay,
             resolve: Arc::new(SystemResolve::default()),
+            threads: Vec::new(),
             documents: None,
             frames: None,
             addresses: None,

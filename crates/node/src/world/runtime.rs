@@ -1,24 +1,30 @@
 //! Tasks and sleeping on tokio; chance from the operating system.
 
+use std::io;
 use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
 
 use env::{BoxFuture, Entropy, Spawn, Task};
 use machine::Instant;
 use rand::TryRng;
 use rand::rngs::SysRng;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
 
 use crate::clock::SystemClock;
 
-/// Tasks on the current tokio runtime.
+/// Tasks on one tokio runtime, whichever thread begins them.
 #[derive(Clone, Debug)]
 pub struct TokioSpawn {
+    runtime: Handle,
     clock: Arc<SystemClock>,
 }
 
 impl TokioSpawn {
-    /// Sleeps by `clock`.
+    /// On the current runtime; sleeps by `clock`.
     pub fn new(clock: Arc<SystemClock>) -> TokioSpawn {
-        TokioSpawn { clock }
+        TokioSpawn { runtime: Handle::current(), clock }
     }
 }
 
@@ -32,11 +38,52 @@ impl Task for TokioTask {
 
 impl Spawn for TokioSpawn {
     fn spawn(&self, _name: &'static str, task: BoxFuture<'static, ()>) -> Box<dyn Task> {
-        Box::new(TokioTask(tokio::spawn(task).abort_handle()))
+        Box::new(TokioTask(self.runtime.spawn(task).abort_handle()))
     }
 
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep_until(self.clock.to_tokio(at)))
+    }
+
+    fn busy(&self) -> Duration {
+        self.runtime.metrics().worker_total_busy_duration(0)
+    }
+}
+
+/// A further thread for calls, with a runtime of its own. Dropped, it ends, and its tasks with it.
+pub struct CallThread {
+    spawn: Arc<TokioSpawn>,
+    running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+}
+
+impl CallThread {
+    /// Starts one; `number` is in its name.
+    ///
+    /// # Errors
+    /// The system gives no thread.
+    pub fn start(number: usize, clock: Arc<SystemClock>) -> io::Result<CallThread> {
+        // It waits for no socket, and without epoll it takes no system call to wake one that is awake.
+        let runtime = Builder::new_current_thread().enable_time().build()?;
+        let spawn = Arc::new(TokioSpawn { runtime: runtime.handle().clone(), clock });
+        let (keep, ended) = oneshot::channel();
+        let thread = std::thread::Builder::new().name(format!("banyan-calls-{number}"));
+        let thread = thread.spawn(move || drop(runtime.block_on(ended)))?;
+        Ok(CallThread { spawn, running: Some((keep, thread)) })
+    }
+
+    /// Where its tasks begin.
+    pub fn spawn(&self) -> Arc<dyn Spawn> {
+        self.spawn.clone()
+    }
+}
+
+impl Drop for CallThread {
+    fn drop(&mut self) {
+        if let Some((keep, thread)) = self.running.take() {
+            drop(keep);
+            // One that panicked has said so.
+            drop(thread.join());
+        }
     }
 }
 

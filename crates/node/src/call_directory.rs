@@ -1,0 +1,64 @@
+//! Which calls live on this node, and on which thread. The main thread enters a call before its own thread hears of it, so that
+//! the next message finds it; its own thread takes it out.
+
+use std::collections::BTreeMap;
+
+use call::{CallId, InviteKey};
+
+/// All live calls of this node.
+#[derive(Debug, Default)]
+pub(crate) struct CallDirectory {
+    by_id: BTreeMap<CallId, Entry>,
+    by_key: BTreeMap<InviteKey, CallId>,
+    in_setup: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    thread: usize,
+    is_in_setup: bool,
+}
+
+impl CallDirectory {
+    /// Takes in a call; `key` finds it for a retransmitted INVITE and for CANCEL.
+    pub(crate) fn insert(&mut self, id: CallId, key: InviteKey, thread: usize, is_in_setup: bool) {
+        self.by_key.insert(key, id);
+        self.by_id.insert(id, Entry { thread, is_in_setup });
+        self.in_setup += usize::from(is_in_setup);
+    }
+
+    /// A call was answered, or is over.
+    pub(crate) fn end_setup(&mut self, id: CallId) {
+        if let Some(entry) = self.by_id.get_mut(&id) {
+            self.in_setup -= usize::from(std::mem::take(&mut entry.is_in_setup));
+        }
+    }
+
+    /// Forgets a call.
+    pub(crate) fn remove(&mut self, id: CallId, key: &InviteKey) {
+        self.in_setup -= usize::from(self.by_id.remove(&id).is_some_and(|entry| entry.is_in_setup));
+        if self.by_key.get(key) == Some(&id) {
+            self.by_key.remove(key);
+        }
+    }
+
+    /// The thread that carries a call.
+    pub(crate) fn thread(&self, id: CallId) -> Option<usize> {
+        self.by_id.get(&id).map(|entry| entry.thread)
+    }
+
+    /// The call that this INVITE began.
+    pub(crate) fn by_key(&self, key: &InviteKey) -> Option<CallId> {
+        self.by_key.get(key).copied()
+    }
+
+    /// All calls, oldest first.
+    pub(crate) fn ids(&self) -> Vec<CallId> {
+        self.by_id.keys().copied().collect()
+    }
+
+    /// How many calls there are, and how many of them nobody has answered yet.
+    pub(crate) fn load(&self) -> (usize, usize) {
+        (self.by_id.len(), self.in_setup)
+    }
+}

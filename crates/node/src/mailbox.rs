@@ -1,0 +1,140 @@
+//! The way from one thread to another: a queue whose reader is woken once for a burst of work, and not for each piece of it.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use env::{Clock, Spawn};
+use machine::Instant;
+use tokio::sync::Notify;
+
+use crate::lock;
+
+/// What waits for another thread, in its order.
+pub(crate) struct Mailbox<T> {
+    clock: Arc<dyn Clock>,
+    queue: Mutex<VecDeque<(Instant, T)>>,
+    /// Wakes a task on the writer's thread, which runs after all that is ready there.
+    posted: Notify,
+    /// By this, that task wakes the reader.
+    bell: Notify,
+}
+
+/// How far a reader is behind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Lag {
+    /// How many pieces wait.
+    pub(crate) pieces: usize,
+    /// For how long the oldest has waited.
+    pub(crate) oldest: Duration,
+}
+
+/// So many pieces are taken before what they have set off gets its turn.
+const BURST: usize = 64;
+
+impl<T: Send + 'static> Mailbox<T> {
+    /// An empty one, which nobody reads yet.
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Arc<Mailbox<T>> {
+        Arc::new(Mailbox { clock, queue: Mutex::default(), posted: Notify::new(), bell: Notify::new() })
+    }
+
+    /// From now on each piece that is posted on the thread `from` is given to `take` on the thread `to`.
+    pub(crate) fn open(
+        self: &Arc<Self>,
+        from: &dyn Spawn,
+        to: &dyn Spawn,
+        take: impl Fn(T) + Send + 'static,
+    ) {
+        let this = self.clone();
+        let ring = async move {
+            loop {
+                this.posted.notified().await;
+                this.bell.notify_one();
+            }
+        };
+        from.spawn("bell", Box::pin(ring));
+        to.spawn("mailbox", Box::pin(self.clone().read(take)));
+    }
+
+    /// Adds a piece.
+    pub(crate) fn post(&self, piece: T) {
+        self.post_within(usize::MAX, piece);
+    }
+
+    /// Adds a piece unless so many wait already; gives whether it did.
+    pub(crate) fn post_within(&self, pieces_max: usize, piece: T) -> bool {
+        let (now, mut queue) = (self.clock.now(), lock(&self.queue));
+        let before = queue.len();
+        if before >= pieces_max {
+            return false;
+        }
+        queue.push_back((now, piece));
+        drop(queue);
+        if before == 0 {
+            self.posted.notify_one();
+        } else if before == BURST {
+            // A long burst: both threads work on it at once.
+            self.bell.notify_one();
+        }
+        true
+    }
+
+    /// How far the reader is behind.
+    pub(crate) fn lag(&self) -> Lag {
+        let queue = lock(&self.queue);
+        let oldest = queue.front().map_or(Duration::ZERO, |(at, _)| self.clock.now().since(*at));
+        Lag { pieces: queue.len(), oldest }
+    }
+
+    async fn read(self: Arc<Self>, take: impl Fn(T) + Send) {
+        let mut burst = Vec::with_capacity(BURST);
+        loop {
+            {
+                let mut queue = lock(&self.queue);
+                let count = queue.len().min(BURST);
+                burst.extend(queue.drain(..count).map(|(_, piece)| piece));
+            }
+            if burst.is_empty() {
+                self.bell.notified().await;
+            } else {
+                burst.drain(..).for_each(&take);
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SystemClock;
+    use crate::world::{CallThread, TokioSpawn};
+
+    #[tokio::test]
+    async fn bursts_of_every_length_reach_the_other_thread_whole_and_in_order() {
+        let clock = Arc::new(SystemClock::start());
+        let other = CallThread::start(1, clock.clone()).expect("a thread");
+        let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
+        let mailbox = Mailbox::new(clock.clone());
+        let take = move |piece: usize| drop(tell.send((piece, std::thread::current().id())));
+        mailbox.open(&TokioSpawn::new(clock), &*other.spawn(), take);
+        for length in 1..=3 * BURST {
+            (0..length).for_each(|piece| mailbox.post(piece));
+            for expected in 0..length {
+                let next = tokio::time::timeout(Duration::from_secs(20), told.recv()).await;
+                let (piece, thread) = next.expect("the reader is woken").expect("it goes on");
+                assert_eq!(piece, expected);
+                assert_ne!(thread, std::thread::current().id());
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn what_nobody_reads_is_bounded_and_shows_as_lag() {
+        let mailbox = Mailbox::new(Arc::new(SystemClock::start()));
+        assert_eq!([1, 2, 3].map(|piece| mailbox.post_within(2, piece)), [true, true, false]);
+        tokio::time::advance(Duration::from_millis(70)).await;
+        mailbox.post(4);
+        assert_eq!(mailbox.lag(), Lag { pieces: 3, oldest: Duration::from_millis(70) });
+    }
+}

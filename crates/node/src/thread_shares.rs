@@ -1,0 +1,132 @@
+//! Which thread gets the next call. Pure.
+//!
+//! To wake another thread costs more than most messages do, so that calls stay on the main thread as long as it has time. A
+//! busy thread gives shares to the first that has room, and they come back when the load has passed. A call never changes its
+//! thread.
+
+use std::time::Duration;
+
+use machine::Instant;
+
+/// How new calls are shared among the threads of a node; the main thread is the first.
+#[derive(Debug)]
+pub(crate) struct ThreadShares {
+    /// Of each round of calls, so many go to each thread.
+    shares: Vec<u32>,
+    is_even: bool,
+    /// How far the round is.
+    turn: u32,
+    /// When the threads were looked at last, and how long each had worked until then.
+    looked: (Instant, Vec<Duration>),
+}
+
+/// Calls in a round, where shares follow the load.
+const ROUND: u32 = 64;
+/// In per cent of its time: above this a thread gives shares away,
+const BUSY: u32 = 75;
+/// below this it has room for more,
+const ROOMY: u32 = 55;
+/// and below this it takes those of later threads back.
+const IDLE: u32 = 40;
+/// One share moves for so many per cent of difference.
+const STEP: u32 = 12;
+
+impl ThreadShares {
+    /// For so many threads. `is_even`: they take turns, whatever the load.
+    pub(crate) fn new(threads: usize, is_even: bool) -> ThreadShares {
+        let share = |thread| if is_even { 1 } else { ROUND * u32::from(thread == 0) };
+        let looked = (Instant::ZERO, vec![Duration::ZERO; threads]);
+        ThreadShares { shares: (0..threads).map(share).collect(), is_even, turn: 0, looked }
+    }
+
+    /// The thread of the next call.
+    pub(crate) fn next(&mut self) -> usize {
+        self.turn = (self.turn + 1) % self.shares.iter().sum::<u32>().max(1);
+        let mut passed = 0;
+        let has_turn = |share: &u32| {
+            passed += share;
+            self.turn < passed
+        };
+        self.shares.iter().position(has_turn).unwrap_or(0)
+    }
+
+    /// Each thread has worked for so long until now.
+    pub(crate) fn look(&mut self, now: Instant, worked: Vec<Duration>) {
+        let passed = now.since(self.looked.0).as_micros().max(1);
+        let percent = |(until_now, before): (&Duration, &Duration)| {
+            (until_now.saturating_sub(*before).as_micros() * 100 / passed).min(100) as u32
+        };
+        let loads: Vec<u32> = worked.iter().zip(&self.looked.1).map(percent).collect();
+        self.looked = (now, worked);
+        if let Some((from, to, count)) = self.wanted(&loads).filter(|_| !self.is_even)
+            && let Ok([from, to]) = self.shares.get_disjoint_mut([from, to])
+        {
+            let count = count.min(*from);
+            (*from, *to) = (*from - count, *to + count);
+        }
+    }
+
+    /// From which thread to which how many shares should go.
+    fn wanted(&self, loads: &[u32]) -> Option<(usize, usize, u32)> {
+        let all = || loads.iter().copied().enumerate();
+        let in_use = || all().filter(|(thread, _)| self.shares.get(*thread).is_some_and(|share| *share > 0));
+        let (busiest, most) = in_use().max_by_key(|(_, load)| *load)?;
+        if most > BUSY {
+            let roomy = all().find(|(_, load)| *load < ROOMY);
+            let (to, load) = roomy.or_else(|| all().min_by_key(|(_, load)| *load))?;
+            return Some((busiest, to, (most - load) / STEP));
+        }
+        let (last, _) = in_use().next_back()?;
+        let (to, _) = all().take(last).find(|(_, load)| *load < IDLE)?;
+        Some((last, to, 1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Threads whose calls take so many per cent of one core, of which the main thread has a tenth more to do for all. Gives the
+    /// load of each after five seconds.
+    fn settled(shares: &mut ThreadShares, percent: u32) -> Vec<u32> {
+        let mut loads = Vec::new();
+        for _ in 0..100 {
+            let mut calls = vec![0; shares.shares.len()];
+            (0..ROUND).for_each(|_| calls[shares.next()] += 1);
+            loads = calls.iter().map(|calls| calls * percent / ROUND).collect();
+            loads[0] += percent / 10;
+            let (at, before) = shares.looked.clone();
+            let tick = Duration::from_millis(50);
+            let worked =
+                before.iter().zip(&loads).map(|(before, load)| *before + tick * *load.min(&100) / 100);
+            shares.look(at + tick, worked.collect());
+        }
+        loads
+    }
+
+    #[test]
+    fn a_main_thread_that_has_time_wakes_no_other() {
+        assert_eq!(settled(&mut ThreadShares::new(4, false), 60), [66, 0, 0, 0]);
+    }
+
+    #[test]
+    fn threads_are_taken_as_the_load_grows_and_left_when_it_has_passed() {
+        let mut shares = ThreadShares::new(8, false);
+        for (percent, threads) in [(100, 2..=2), (300, 5..=7), (20, 1..=1)] {
+            let loads = settled(&mut shares, percent);
+            assert!(loads.iter().all(|load| *load <= 75), "{loads:?}");
+            assert!(threads.contains(&loads.iter().filter(|load| **load > 0).count()), "{loads:?}");
+        }
+    }
+
+    #[test]
+    fn where_all_are_busy_none_is_overloaded_while_another_has_time() {
+        let loads = settled(&mut ThreadShares::new(2, false), 170);
+        assert!(loads.iter().all(|load| (85..=100).contains(load)), "{loads:?}");
+    }
+
+    #[test]
+    fn even_shares_stay_even() {
+        assert_eq!(settled(&mut ThreadShares::new(4, true), 40), [14, 10, 10, 10]);
+    }
+}

@@ -1,0 +1,50 @@
+//! Further threads of a node, in virtual time: each of their tasks runs some time after it is woken, as the seed says. So a
+//! thread hears late of messages, outcomes and lost homes, and what it says leaves late.
+
+use std::future::poll_fn;
+use std::sync::{Mutex, PoisonError};
+use std::task::ready;
+use std::time::Duration;
+
+use env::{BoxFuture, Spawn, Task};
+use machine::{Instant, Rng};
+
+use crate::time::VirtualSpawn;
+
+/// A thread that the system lets wait now and then.
+pub(crate) struct LateThread {
+    spawn: VirtualSpawn,
+    rng: Mutex<Rng>,
+}
+
+/// How late a task runs at most, in milliseconds: longer than a message takes there and back.
+const LATE_MS_MAX: u64 = 12;
+
+impl LateThread {
+    /// A thread of the same life as `spawn`.
+    pub(crate) fn new(spawn: VirtualSpawn, rng: Rng) -> LateThread {
+        LateThread { spawn, rng: Mutex::new(rng) }
+    }
+}
+
+impl Spawn for LateThread {
+    fn spawn(&self, name: &'static str, mut task: BoxFuture<'static, ()>) -> Box<dyn Task> {
+        let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner).fork();
+        let mut waits = None;
+        let late = poll_fn(move |cx| {
+            if waits.is_none() && rng.below(4) == 0 {
+                waits = Some(Box::pin(tokio::time::sleep(Duration::from_millis(rng.below(LATE_MS_MAX)))));
+            }
+            if let Some(sleep) = &mut waits {
+                ready!(sleep.as_mut().poll(cx));
+            }
+            waits = None;
+            task.as_mut().poll(cx)
+        });
+        self.spawn.spawn(name, Box::pin(late))
+    }
+
+    fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()> {
+        self.spawn.sleep_until(at)
+    }
+}
