@@ -73,6 +73,14 @@ pub struct Running {
 /// # Errors
 /// When a generator can't be started.
 pub fn start(subject: &Subject, load: Load, real_time: bool) -> Result<Running, BenchError> {
+    start_by(subject, load, &system::pin(GENERATOR_CORE, real_time))
+}
+
+/// As [`start`], with generators that this launcher starts.
+///
+/// # Errors
+/// As [`start`].
+pub fn start_by(subject: &Subject, load: Load, launcher: &[String]) -> Result<Running, BenchError> {
     let this = std::env::current_exe()
         .map_err(|error| BenchError::System { what: "the bench's own path", error })?;
     let lanes = subject.lanes();
@@ -80,7 +88,7 @@ pub fn start(subject: &Subject, load: Load, real_time: bool) -> Result<Running, 
     let (rate, calls) = (load.rate / count as f64, load.calls / count as u64);
     let mut running = Running { children: Vec::new() };
     for lane in lanes {
-        let mut command = system::pinned(GENERATOR_CORE, real_time, &this.to_string_lossy());
+        let mut command = system::launched(launcher, &this.to_string_lossy());
         command.arg("generate");
         command.args([lane.target, lane.caller, lane.callee].map(|address| address.to_string()));
         command.args([lane.number, rate.to_string(), calls.to_string(), load.hold.as_millis().to_string()]);
@@ -144,9 +152,17 @@ fn read(child: std::process::Child) -> Result<Outcome, BenchError> {
 /// # Errors
 /// When the generator fails.
 pub fn measure(subject: &Subject, load: Load, real_time: bool) -> Result<Outcome, BenchError> {
+    measure_by(subject, load, &system::pin(GENERATOR_CORE, real_time))
+}
+
+/// As [`measure`], with generators that this launcher starts.
+///
+/// # Errors
+/// As [`measure`].
+pub fn measure_by(subject: &Subject, load: Load, launcher: &[String]) -> Result<Outcome, BenchError> {
     let processes = subject.processes();
     let (cpu_before, syncs_before) = (system::cpu_s(&processes), subject.syncs());
-    let outcome = start(subject, load, real_time)?.finish()?;
+    let outcome = start_by(subject, load, launcher)?.finish()?;
     // The last lazy ends are committed a little later, and belong to these calls.
     tests::wait::pass(Duration::from_millis(300));
     Ok(Outcome {

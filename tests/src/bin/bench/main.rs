@@ -11,6 +11,7 @@ mod overload;
 mod records;
 mod report;
 mod rtp;
+mod scale;
 mod signalling;
 mod subject;
 mod system;
@@ -67,6 +68,7 @@ fn main() -> ExitCode {
             Ok(())
         }
         ["records", rest @ ..] => records::Options::parse(rest).and_then(|options| records::run(&options)),
+        ["scale", rest @ ..] => scale::Options::parse(rest).and_then(|options| scale::run(&options)),
         ["cluster", rest @ ..] => signalling::Settings::cluster(rest).and_then(|s| signalling::run(&s)),
         ["signalling", rest @ ..] | rest => {
             signalling::Settings::parse(rest).and_then(|s| signalling::run(&s))
@@ -85,6 +87,8 @@ const USAGE: &str = "usage: cargo xtask bench                measures everything
        cargo xtask bench signalling [--rates 500,2000] [--seconds 8] [--rounds 3]
                                     [--parts cost,maximum,memory,overload] [--only banyan|kamailio]
        cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--only cluster|kamailio]
+       cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
+                               [--held 100000]
        cargo xtask bench rtp [--srtp] [--calls 200,500] [--rounds 3] [--seconds 5]
        cargo xtask bench records [--count 1000000] [--readers 100] [--rate 200] [--seconds 10]
 example: cargo xtask bench signalling --parts cost --rounds 5";

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tests::http;
-use tests::node::{Node, binary};
+use tests::node::{Node, binary, with_threads};
 use tests::place::Place;
 use tests::process::Process;
 use tests::trio::{Setup, Trio};
@@ -43,7 +43,7 @@ impl Kind {
 pub enum Subject {
     /// A node.
     Banyan(Box<Node>),
-    /// Three nodes, each with a home.
+    /// Several nodes, each with a home.
     Cluster(Box<Trio>),
     /// Kamailio: its addresses, its directory, its process.
     Kamailio {
@@ -63,8 +63,8 @@ impl Subject {
     /// When it does not, or when the node's data would be in memory.
     pub fn start(kind: Kind, real_time: bool) -> Result<Self, BenchError> {
         match kind {
-            Kind::Banyan => start_banyan(real_time),
-            Kind::Cluster => start_cluster(real_time),
+            Kind::Banyan => start_banyan(0, &system::pin(SUBJECT_CORE, real_time)),
+            Kind::Cluster => start_cluster(3, system::pin(SUBJECT_CORE, real_time)),
             Kind::Kamailio => start_kamailio(real_time),
         }
     }
@@ -80,7 +80,7 @@ impl Subject {
         match self {
             Self::Banyan(node) => vec![one(node.place())],
             Self::Kamailio { place, .. } => vec![one(place)],
-            Self::Cluster(trio) => (1..=HOMES).map(|home| lane(trio, home)).collect(),
+            Self::Cluster(trio) => lanes(trio),
         }
     }
 
@@ -121,8 +121,10 @@ pub struct Lane {
     pub number: String,
 }
 
-/// One lane a home: three homes, so each node holds one.
-const HOMES: u8 = 3;
+/// One lane a home, and each node holds one.
+fn lanes(trio: &Trio) -> Vec<Lane> {
+    trio.nodes.iter().map(|node| lane(trio, node.id())).collect()
+}
 
 fn lane(trio: &Trio, home: u8) -> Lane {
     Lane {
@@ -162,12 +164,17 @@ impl Drop for Subject {
 /// The command line of Kamailio, as the bench prints it: its default allocator would cost it five times as much.
 pub const KAMAILIO: &str = "kamailio -x fm -X fm -DD -m 1024 -M 16 -b 4194304 -f kamailio.cfg";
 
-fn start_banyan(real_time: bool) -> Result<Subject, BenchError> {
+/// A lone node with this `node.threads`.
+///
+/// # Errors
+/// When its data would be in memory.
+pub fn start_banyan(threads: u32, launcher: &[String]) -> Result<Subject, BenchError> {
     let mut node = Node::new();
     system::refuse_memory(node.dir())?;
     let quiet = format!("{}\n[log]\nfilter = \"warn\"\n", node.default_node_file());
-    node.write_node_file(&quiet);
-    run_banyan(&mut node, real_time);
+    node.write_node_file(&with_threads(&quiet, threads));
+    node.spawn_by(launcher);
+    node.wait_ready();
     let direct = "\n[trunk.media]\nmode = \"direct\"\n";
     node.apply(&(resources::office_and_carrier(&node, sipp::Transport::Udp, 100_000) + direct));
     Ok(Subject::Banyan(Box::new(node)))
@@ -181,12 +188,18 @@ pub fn run_banyan(node: &mut Node, real_time: bool) {
     node.wait_ready();
 }
 
-fn start_cluster(real_time: bool) -> Result<Subject, BenchError> {
+/// A cluster of up to nine nodes, with the defaults of a node file.
+///
+/// # Errors
+/// When its data would be in memory.
+pub fn start_cluster(nodes: u8, launcher: Vec<String>) -> Result<Subject, BenchError> {
     let setup = Setup {
-        homes: HOMES,
+        founders: nodes,
+        homes: nodes,
+        threads: 0,
         detect: Duration::from_millis(500),
         more: "\n[log]\nfilter = \"warn\"\n".to_owned(),
-        launcher: system::pin(SUBJECT_CORE, real_time),
+        launcher,
         ..Setup::default()
     };
     let trio = Trio::start(&setup, cluster_resources);
@@ -196,18 +209,18 @@ fn start_cluster(real_time: bool) -> Result<Subject, BenchError> {
 
 /// One trunk that calls at every home, and a gateway for each.
 fn cluster_resources(trio: &Trio) -> String {
-    let lanes: Vec<Lane> = (1..=HOMES).map(|home| lane(trio, home)).collect();
+    let lanes: Vec<Lane> = lanes(trio);
     let networks: Vec<String> = lanes.iter().map(|lane| format!("\"{}/32\"", lane.caller.ip())).collect();
     let mut toml = format!(
         "[[trunk]]\nname = \"office\"\ncaller_ids = [\"+31201234567\"]\ndefault_caller_id = \"+31201234567\"\n\n\
          [trunk.access]\nnetworks = [{}]\nauth = [\"address\"]\n\n[trunk.media]\nmode = \"direct\"\n\n\
-         [trunk.limits]\nconcurrent = 100000\nper_minute = 1000000\nper_hour = 10000000\n\n",
+         [trunk.limits]\nconcurrent = 1000000\nper_minute = 1000000\nper_hour = 10000000\n\n",
         networks.join(", ")
     );
     for (home, lane) in (1..).zip(&lanes) {
         toml += &format!(
             "[[gateway]]\nname = \"carrier-{home}\"\ntargets = [\"sip:{}\"]\nnetworks = [\"{}/32\"]\n\
-             prefixes = [\"{}\"]\nconcurrent = 100000\n\n",
+             prefixes = [\"{}\"]\nconcurrent = 1000000\n\n",
             lane.callee,
             lane.callee.ip(),
             prefix(home)

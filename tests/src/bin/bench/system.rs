@@ -21,10 +21,19 @@ pub fn pin(core: u32, real_time: bool) -> Vec<String> {
     words
 }
 
+/// What stands before a command line that is to run on the first so many cores.
+pub fn on_cores(count: u32) -> Vec<String> {
+    vec!["taskset".to_owned(), "-c".to_owned(), format!("0-{}", count.saturating_sub(1))]
+}
+
 /// A command line that runs `program` on one core, in real time where that is permitted.
 pub fn pinned(core: u32, real_time: bool, program: &str) -> Command {
-    let words = pin(core, real_time);
-    let mut words = words.iter().map(String::as_str).chain([program]);
+    launched(&pin(core, real_time), program)
+}
+
+/// A command line that runs `program` by a launcher.
+pub fn launched(launcher: &[String], program: &str) -> Command {
+    let mut words = launcher.iter().map(String::as_str).chain([program]);
     let mut command = Command::new(words.next().unwrap_or(program));
     command.args(words);
     command

@@ -1,0 +1,190 @@
+//! What more nodes and more cores give, and what many held calls take.
+//!
+//! Nodes and generators share their cores here: nine nodes need more than one, and a machine with two has none to spare.
+
+use std::time::Duration;
+
+use tests::trio::Trio;
+use tests::{http, wait};
+
+use crate::figures::median;
+use crate::load::{self, Load};
+use crate::subject::{Subject, start_banyan, start_cluster};
+use crate::{BenchError, report, system};
+
+/// What to measure.
+#[derive(Debug, Clone)]
+pub struct Options {
+    parts: Vec<Part>,
+    rates: Vec<f64>,
+    seconds: f64,
+    rounds: usize,
+    held: u64,
+}
+
+type Part = fn(&Options) -> Result<String, BenchError>;
+
+const PARTS: [(&str, Part); 3] = [("nodes", nodes), ("cores", cores), ("held", held)];
+
+impl Options {
+    /// Reads the command line.
+    ///
+    /// # Errors
+    /// With the usage when it makes no sense.
+    pub fn parse(words: &[&str]) -> Result<Self, BenchError> {
+        let parts = PARTS.map(|(_, part)| part).to_vec();
+        let mut options = Self { parts, rates: vec![300.0, 1_000.0], seconds: 8.0, rounds: 3, held: 100_000 };
+        for pair in words.chunks(2) {
+            options
+                .take(pair)
+                .ok_or_else(|| BenchError::Usage(format!("what does `{}` mean?", pair.join(" "))))?;
+        }
+        Ok(options)
+    }
+
+    fn take(&mut self, pair: &[&str]) -> Option<()> {
+        let part = |word| PARTS.iter().find(|(name, _)| *name == word).map(|(_, part)| *part);
+        match pair {
+            ["--parts", words] => self.parts = words.split(',').map(part).collect::<Option<_>>()?,
+            ["--rates", rates] => {
+                self.rates = rates.split(',').map(|it| it.parse().ok()).collect::<Option<_>>()?
+            }
+            ["--seconds", seconds] => self.seconds = seconds.parse().ok()?,
+            ["--rounds", rounds] => self.rounds = rounds.parse().ok()?,
+            ["--held", calls] => self.held = calls.parse().ok()?,
+            _ => return None,
+        }
+        Some(())
+    }
+}
+
+/// Measures and prints.
+///
+/// # Errors
+/// When the data directory is in memory, or a generator fails.
+pub fn run(options: &Options) -> Result<(), BenchError> {
+    let tables: Vec<String> = options.parts.iter().map(|part| part(options)).collect::<Result<_, _>>()?;
+    println!("\n{}", tables.join("\n"));
+    Ok(())
+}
+
+/// The CPU of all nodes together, of three and of nine in turns: without calls, and for a call at each rate.
+fn nodes(options: &Options) -> Result<String, BenchError> {
+    let mut rounds = [Vec::new(), Vec::new()];
+    for _ in 0..options.rounds {
+        for (nodes, rounds) in [3, 9].into_iter().zip(&mut rounds) {
+            rounds.push(costs(options, nodes)?);
+        }
+    }
+    let rates = options.rates.iter().map(|rate| format!("CPU s per 1,000 calls at {rate}/s"));
+    let mut table = format!("{:36} {:>8} {:>8} {:>6}\n", "all nodes together", "three", "nine", "ratio");
+    for (row, name) in std::iter::once("CPU s a second, idle".to_owned()).chain(rates).enumerate() {
+        let of =
+            |rounds: &Vec<Vec<f64>>| median(rounds.iter().filter_map(|it| it.get(row).copied()).collect());
+        let [three, nine] = rounds.each_ref().map(of);
+        table += &format!("{name:36} {three:8.3} {nine:8.3} {:6.2}\n", nine / three);
+    }
+    Ok(table)
+}
+
+/// A column of that table.
+fn costs(options: &Options, nodes: u8) -> Result<Vec<f64>, BenchError> {
+    const IDLE: Duration = Duration::from_secs(4);
+    let subject = start_cluster(nodes, Vec::new())?;
+    // The first calls fill allocators and caches.
+    load::measure_by(&subject, Load::of(300.0, 2.0), &[])?;
+    let processes = subject.processes();
+    let before = system::cpu_s(&processes);
+    wait::pass(IDLE);
+    let mut costs = vec![(system::cpu_s(&processes) - before) / IDLE.as_secs_f64()];
+    for rate in &options.rates {
+        let outcome = load::measure_by(&subject, Load::of(*rate, options.seconds), &[])?;
+        println!("{nodes} nodes {rate}/s: {}", report::line(&outcome));
+        costs.push(outcome.cpu_s_per_thousand());
+    }
+    Ok(costs)
+}
+
+/// The most calls a second of a lone node, on one core and on two. A second core relieves a node of its generator even if it
+/// has one thread, so that this is measured as well.
+fn cores(options: &Options) -> Result<String, BenchError> {
+    const WAYS: [(&str, u32, u32); 3] =
+        [("one core", 1, 0), ("two cores, node.threads = 1", 2, 1), ("two cores", 2, 0)];
+    let mut rounds = WAYS.map(|_| Vec::new());
+    for _ in 0..options.rounds {
+        for ((name, cores, threads), rounds) in WAYS.iter().zip(&mut rounds) {
+            rounds.push(most_calls(name, *cores, *threads, options.seconds)?);
+        }
+    }
+    let rates @ [one, ..] = rounds.map(median);
+    let mut table = format!("{:36} {:>8} {:>6}\n", "a node and its generator, none lost", "calls/s", "ratio");
+    for ((name, ..), rate) in WAYS.iter().zip(rates) {
+        table += &format!("{name:36} {rate:8.0} {:6.2}\n", rate / one);
+    }
+    Ok(table)
+}
+
+/// The highest rate at which no call is lost or refused, by halving, to 3 %. A node that only falls behind does not carry it.
+fn most_calls(name: &str, cores: u32, threads: u32, seconds: f64) -> Result<f64, BenchError> {
+    const DELAY_MS_MAX: f64 = 100.0;
+    let launcher = system::on_cores(cores);
+    let (mut good, mut bad) = (1_000.0_f64, 32_000.0);
+    while bad > good * 1.03 {
+        let rate = (good * bad).sqrt().round();
+        let subject = start_banyan(threads, &launcher)?;
+        load::measure_by(&subject, Load::of(rate / 2.0, 0.5), &launcher)?;
+        let outcome = load::measure_by(&subject, Load::of(rate, seconds), &launcher)?;
+        println!("{name}, {rate}/s: {}", report::line(&outcome));
+        if outcome.is_loss_free() && outcome.pdd_ms.0 < DELAY_MS_MAX {
+            good = rate;
+        } else {
+            bad = rate;
+        }
+    }
+    Ok(good)
+}
+
+/// Nine nodes hold many calls, without media, while a dashboard looks on; then the leader is killed.
+fn held(options: &Options) -> Result<String, BenchError> {
+    const RATE: f64 = 1_350.0;
+    let mut subject = start_cluster(9, Vec::new())?;
+    let (processes, calls) = (subject.processes(), options.held.next_multiple_of(9));
+    let idle = system::memory_kib(&processes);
+    let placing = Duration::from_secs_f64(calls as f64 / RATE);
+    let running =
+        load::start_by(&subject, Load { rate: RATE, calls, hold: placing + Duration::from_secs(20) }, &[])?;
+    let Subject::Cluster(cluster) = &mut subject else { return Ok(String::new()) };
+    let (began, mut slowest) = (wait::now(), Duration::ZERO);
+    while began.elapsed() < placing + Duration::from_secs(2) {
+        wait::pass(Duration::from_secs(1));
+        let asked = wait::now();
+        http::get(cluster.node(1).http(), "/v1/overview")
+            .map_err(|error| BenchError::System { what: "the overview", error })?;
+        slowest = slowest.max(asked.elapsed());
+        eprint!("\r{} calls are up", sum(cluster, "banyan_calls"));
+    }
+    let (up, memory) = (sum(cluster, "banyan_calls"), system::memory_kib(&processes));
+    let evicted = cluster.node(1).metric("banyan_evictions_total").unwrap_or(f64::NAN);
+    let (leader, killed) = (cluster.await_leader(), wait::now());
+    cluster.node_mut(leader).kill();
+    let back = wait::for_some(Duration::from_secs(15), || {
+        (sum(cluster, "banyan_calls") >= up).then(|| killed.elapsed())
+    });
+    eprintln!("; node {leader} was killed, the calls end");
+    let outcome = running.finish()?;
+    println!("{}", report::line(&outcome));
+    let rows = [
+        ("calls held by nine nodes", up),
+        ("MiB of a node", memory as f64 / 9.0 / 1_024.0),
+        ("KiB for a call, all nodes together", memory.saturating_sub(idle) as f64 / up),
+        ("slowest overview, ms", slowest.as_secs_f64() * 1_000.0),
+        ("living nodes held dead", evicted),
+        ("leader killed: all calls back, ms", back.map_or(f64::NAN, |back| back.as_secs_f64() * 1_000.0)),
+        ("calls lost or refused", (outcome.placed - outcome.completed) as f64),
+    ];
+    Ok(rows.iter().map(|(name, figure)| format!("{name:36} {figure:8.0}\n")).collect())
+}
+
+fn sum(cluster: &Trio, metric: &str) -> f64 {
+    cluster.running().filter_map(|node| node.metric(metric)).sum()
+}
