@@ -251,6 +251,7 @@ impl MemoryStream {
         self.life.node() != 0
             && !self.life.is_over()
             && self.wire.guards.has(self.life.node(), self.local.ip())
+            && self.wire.is_at_home(&self.life, sip_of(self.local.ip()))
     }
 
     /// The node has closed a peer's connection for what came on it, unless it gives up the address, too.
