@@ -399,8 +399,7 @@ impl Cluster {
 
     /// The cluster's time as far as this node can tell: that of the last batch, and what has passed since.
     pub fn time(&self) -> ClusterTime {
-        let (time, at) = self.shared.replica.heard();
-        ClusterTime(time.0 + self.shared.seams.clock.now().since(at).as_millis() as u64)
+        self.shared.replica.time()
     }
 
     /// Falls silent for good and says so, so that others take what this node held without waiting until it is
@@ -705,7 +704,7 @@ impl Drop for Retries {
 /// Notices at once when consensus or the log has ended. Apart from all else, since that may wait for an answer.
 async fn feel(shared: std::sync::Weak<Shared>, seams: Seams) {
     loop {
-        seams.spawn.sleep_until(seams.clock.now() + PULSE).await;
+        seams.spawn.sleep_until(seams.clock.now().next_beat(PULSE)).await;
         let Some(shared) = shared.upgrade() else { return };
         if let Some(stopped) = shared.raft.stopped() {
             let mut failed = shared.failed.lock().unwrap_or_else(PoisonError::into_inner);

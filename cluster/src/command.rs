@@ -4,6 +4,7 @@
 //! never reordered. `cluster/src/codec.rs` holds their golden bytes.
 
 use std::net::IpAddr;
+use std::num::NonZeroU32;
 
 use call::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
 use machine::ClusterTime;
@@ -126,6 +127,8 @@ pub enum Command {
     Edit(Box<Edit>),
     /// What nodes share of their certificate. Since version 8.
     Certificate(Box<CertificateNote>),
+    /// Where the proposer stands, and how large it is. Since version 9.
+    Seat(Seat),
 }
 
 impl Command {
@@ -146,7 +149,8 @@ impl Command {
             | Command::Restore(_)
             | Command::Access(_)
             | Command::Edit(_)
-            | Command::Certificate(_) => true,
+            | Command::Certificate(_)
+            | Command::Seat(_) => true,
             Command::Call { .. }
             | Command::CdrsDurable(_)
             | Command::Tick
@@ -197,6 +201,21 @@ impl Default for Boot {
             region: None,
             supports: APPLY_VERSION,
         }
+    }
+}
+
+/// Where a node stands, and how large it is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seat {
+    /// What it may fail together with. All nodes that name none are one zone.
+    pub zone: Option<Name>,
+    /// Its share of the homes, beside the weights of the others.
+    pub weight: NonZeroU32,
+}
+
+impl Default for Seat {
+    fn default() -> Seat {
+        Seat { zone: None, weight: NonZeroU32::MIN }
     }
 }
 

@@ -41,7 +41,7 @@ impl Times {
             // leases of up to LEASE_MAX the ten milliseconds are more than what 1.02 falls short of that.
             wait: lease + lease / 50 + Duration::from_millis(10),
             ask: detect * 2 / 25,
-            tick: lease / 25,
+            tick: lease * 2 / 25,
             late: lease / 2,
             succeed: detect / 12,
         }
@@ -384,15 +384,15 @@ mod tests {
         let mut holder = Holder::new(times(), LIFE, at(0));
         let before = holder.ask(at(0));
         assert!(holder.answered(granted(before.number, 250)));
-        // Its tick was due at 10 ms; half a lease later it is silent, lease or not, even before it ticks.
-        assert!(holder.may_speak(at(135)) && !holder.may_speak(at(136)));
-        assert_eq!(holder.tick(at(140)), Ticked::Stalled(Duration::from_millis(130)));
-        assert!(!holder.may_speak(at(140)));
+        // Its tick was due at 20 ms; half a lease later it is silent, lease or not, even before it ticks.
+        assert!(holder.may_speak(at(145)) && !holder.may_speak(at(146)));
+        assert_eq!(holder.tick(at(150)), Ticked::Stalled(Duration::from_millis(130)));
+        assert!(!holder.may_speak(at(150)));
         // The answer to what it asked before it stood still is worth nothing.
         assert!(!holder.answered(granted(before.number, 250)));
-        let fresh = holder.ask(at(141));
+        let fresh = holder.ask(at(151));
         assert!(holder.answered(granted(fresh.number, 250)));
-        assert!(holder.may_speak(at(142)));
+        assert!(holder.may_speak(at(152)));
     }
 
     #[test]

@@ -35,6 +35,8 @@ struct Watch {
     detector: Detector,
     leading: (Leader, u64),
     ask_at: Instant,
+    /// When a leader last made the lease longer.
+    granted_at: Option<Instant>,
     /// Whether this node's wish to count again is under way.
     returning: bool,
     stalls: u64,
@@ -63,6 +65,7 @@ impl LeaseService {
             detector: Detector::new(detect, now),
             leading: (Leader::Unknown, 0),
             ask_at: now,
+            granted_at: None,
             returning: false,
             stalls: 0,
             dead: BTreeMap::new(),
@@ -85,11 +88,9 @@ impl LeaseService {
 
     /// Ticks for as long as it is polled.
     pub(crate) async fn run(self: Arc<Self>) {
-        let mut due = self.seams.clock.now();
         loop {
             self.tick();
-            due = (due + self.times.tick).max(self.seams.clock.now());
-            self.seams.spawn.sleep_until(due).await;
+            self.seams.spawn.sleep_until(self.seams.clock.now().next_beat(self.times.tick)).await;
         }
     }
 
@@ -194,7 +195,9 @@ impl LeaseService {
     pub(crate) fn answered(self: &Arc<Self>, answer: Answer) {
         let mut watch = self.lock();
         let Some(holder) = watch.holder.as_mut() else { return };
-        holder.answered(answer);
+        if holder.answered(answer) {
+            watch.granted_at = Some(self.seams.clock.now());
+        }
         let Answer::Evicted { ask } = answer else { return };
         let is_evicted = !self.replica.read(|state| state.is_alive(self.node, ask.incarnation));
         if is_evicted && !watch.returning {
@@ -224,10 +227,13 @@ impl LeaseService {
             watch.stalls += 1;
             watch.ask_at = now;
         }
+        // Only a leader with a majority grants. One grant that is missing is noticed long before an election is due.
+        self.raft
+            .set_led(watch.granted_at.is_some_and(|at| now.since(at) < self.times.ask + self.times.tick));
         if now < watch.ask_at {
             return;
         }
-        watch.ask_at = now + self.times.ask;
+        watch.ask_at = now.next_beat(self.times.ask);
         let others = self.others_alive();
         watch.detector.watch(others.iter().map(|(id, _)| *id), now);
         if watch.leading.0 == Leader::Me {

@@ -40,7 +40,7 @@ pub use balance::{Balance, BalanceOrder, Payment};
 pub use certificate::{CertificateNote, SharedCertificate, Wanted};
 pub use cluster::{Cluster, Config, Health, OpenError, Seams, Status};
 pub use command::{
-    Batch, Boot, Booted, Command, DrainedUntil, FloatingHome, Held, Outcome, Refused, Stamped, Verdict,
+    Batch, Boot, Booted, Command, DrainedUntil, FloatingHome, Held, Outcome, Refused, Seat, Stamped, Verdict,
 };
 pub use dispatch::FrameSink;
 pub use enrolment::{Enrol, EnrolStep, Enrolment, Way};
@@ -58,4 +58,4 @@ pub use registration::{Binding, Place, Rebind, Register, Registered};
 pub use removal::Removal;
 pub use replica::Applied;
 pub use sink::{SinkProgress, SinkReport, SinkStep};
-pub use state::{APPLY_VERSION, Delta, HomeKind, Restore, SnapshotError, State, Usage};
+pub use state::{APPLY_VERSION, Census, Delta, HomeKind, Restore, SnapshotError, State, Usage};

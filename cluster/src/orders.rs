@@ -15,6 +15,14 @@ use crate::sink::SinkReport;
 use crate::state::{Restore, State};
 
 impl Cluster {
+    /// Says where this node stands and how large it is, unless the state knows. During an upgrade that has to wait for the last
+    /// node, so that it is to be called now and then.
+    pub fn take_seat(&self, seat: &crate::Seat) {
+        if self.may_speak() && self.read(|state| state.lacks_seat(self.node(), seat)) {
+            self.proposer().tell(Command::Seat(seat.clone()), Urgency::Urgent);
+        }
+    }
+
     /// Puts resources in place, all or nothing. `None` if this process was fenced off meanwhile.
     pub async fn put(&self, set: Vec<Resource>) -> Option<Result<Vec<trunk::Applied>, trunk::ApplyError>> {
         if let Err(error) = self.read(|state| state.can_read(&set)) {

@@ -101,6 +101,7 @@ impl Outbox {
             }
             known = leading;
             self.raft.note_voters();
+            self.raft.set_led(false);
             let members = self.raft.peers();
             // A log that lags may not know the node that leads now, or know that it was removed and not that it is
             // back: only that node can tell it more.

@@ -152,6 +152,12 @@ impl Replica {
         *self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The cluster's time as far as this node can tell: that of the last batch, and what has passed since.
+    pub(crate) fn time(&self) -> ClusterTime {
+        let (time, at) = self.heard();
+        ClusterTime(time.0 + self.clock.now().since(at).as_millis() as u64)
+    }
+
     fn hear(&self, time: ClusterTime) {
         let now = self.clock.now();
         let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);

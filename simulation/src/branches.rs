@@ -158,6 +158,7 @@ const fn plain(command: &Command) -> &'static str {
         Command::Access(_) => "access",
         Command::Edit(_) => "edit",
         Command::Certificate(_) => "certificate",
+        Command::Seat(_) => "seat",
     }
 }
 

@@ -19,9 +19,26 @@ pub fn ails(nodes: &[NodeHandle], members: &[u64], lingering: bool) -> Option<St
     if leaders.len() != 1 || leaders.contains(&None) {
         return Some(format!("the nodes follow {leaders:?}"));
     }
+    if let Some(crowded) = crowded_votes(nodes) {
+        return Some(crowded);
+    }
     nodes.iter().find_map(|node| {
         of_node(node, nodes, lingering).map(|what| format!("node {}: {what}", node.cluster().node()))
     })
+}
+
+/// A node without a vote whose zone has two votes fewer than another.
+fn crowded_votes(nodes: &[NodeHandle]) -> Option<String> {
+    let knows_zones =
+        |node: &&NodeHandle| node.cluster().read(State::apply_version) == cluster::APPLY_VERSION;
+    let members = nodes.first().filter(knows_zones)?.cluster().status().members;
+    let votes = |node: &&NodeHandle| members.iter().any(|it| it.node == node.config().id && it.is_voter);
+    let in_zone = |of: &NodeHandle| {
+        nodes.iter().filter(votes).filter(|it| it.config().seat.zone == of.config().seat.zone).count()
+    };
+    let most = nodes.iter().map(in_zone).max()?;
+    let passed_over = nodes.iter().find(|node| !votes(node) && in_zone(node) + 2 <= most)?;
+    Some(format!("one zone has {most} votes, and node {} of another has none", passed_over.config().id))
 }
 
 fn of_node(node: &NodeHandle, nodes: &[NodeHandle], lingering: bool) -> Option<String> {

@@ -125,6 +125,7 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
         domain: plan::DOMAIN.into(),
         media: at,
         even_threads: true,
+        seat: plan.seat(id),
         floating: (0..plan.homes).map(home).collect(),
         cluster: Some(ClusterConfig {
             peers,

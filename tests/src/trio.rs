@@ -199,7 +199,8 @@ impl Trio {
     /// When they are not.
     pub fn spread(&self) {
         let count = self.running().count();
-        wait::until("the homes are shared out", PATIENCE, || {
+        // A home with calls goes only to a node that has been up for half a minute.
+        wait::until("the homes are shared out", PATIENCE * 2, || {
             let Some(node) = self.running().next() else { return false };
             let holders: Vec<u8> =
                 (1..=self.setup.homes).filter_map(|home| self.holder(node, home)).collect();

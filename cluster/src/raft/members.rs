@@ -149,8 +149,8 @@ impl Raft {
         if self.leader().0 != Leader::Me || self.is_half_changed() {
             return;
         }
-        let members = self.members();
-        let wanted = self.replica.read(|state| voters::wanted(state, &members, self.node.0));
+        let (members, now) = (self.members(), self.replica.time());
+        let wanted = self.replica.read(|state| voters::wanted(now, state, &members, self.node.0));
         let Some(voters) = wanted else { return };
         tracing::info!(?voters, "others are to vote");
         let change = ChangeMembers::ReplaceAllVoters(voters);

@@ -312,6 +312,13 @@ impl Raft {
         self.exchange.followers.set_voters(voters);
     }
 
+    /// Says whether a leader is known to be well. Its followers need no ticks meanwhile, which would wake them five times for
+    /// each heartbeat only to find that no election is due.
+    pub(crate) fn set_led(&self, is_led: bool) {
+        let follows = matches!(self.leader().0, Leader::Other(_));
+        self.raft.runtime_config().tick(!(follows && (is_led || planted("followers-sleep-on"))));
+    }
+
     /// Whether this node has a vote, as far as its own log goes.
     pub(crate) fn has_vote(&self) -> bool {
         let server = self.server.borrow_watched();

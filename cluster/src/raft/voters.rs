@@ -1,9 +1,11 @@
 //! Who is to vote. Five voters outlive two deaths at once; more would make each commit dearer. Where nodes are left over,
-//! one of them takes the vote of a node that has been gone for a while, so that the next deaths find five again.
+//! one of them takes the vote of a node that has been gone for a while, so that the next deaths find five again. Votes are
+//! spread over regions and zones, so that none of them takes a majority with it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use machine::ClusterTime;
+use machine::museum::planted;
 use trunk::Name;
 
 use crate::state::State;
@@ -15,6 +17,7 @@ struct Member {
     votes: bool,
     presence: Presence,
     region: Option<Name>,
+    zone: Option<Name>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,10 +30,10 @@ enum Presence {
     Gone,
 }
 
-fn presence(state: &State, id: u64) -> Presence {
+fn presence(now: ClusterTime, state: &State, id: u64) -> Presence {
     match state.node(call::NodeId(id)) {
         Some(node) if node.alive => Presence::There,
-        Some(node) if state.time() >= ClusterTime(node.since.0 + GONE_MS) => Presence::Gone,
+        Some(node) if now >= ClusterTime(node.since.0 + GONE_MS) => Presence::Gone,
         Some(_) | None => Presence::Away,
     }
 }
@@ -38,39 +41,70 @@ fn presence(state: &State, id: u64) -> Presence {
 /// Who is to vote, if those are others than now. `leader` always does.
 fn choose(members: &[Member], leader: u64) -> Option<BTreeSet<u64>> {
     let now: BTreeSet<u64> = members.iter().filter(|it| it.votes).map(|it| it.id).collect();
-    let mut chosen: Vec<&Member> = members.iter().filter(|it| it.id == leader).collect();
-    let mut regions: BTreeMap<Option<&Name>, usize> = BTreeMap::new();
-    while let Some(last) = chosen.last().copied()
-        && chosen.len() < VOTERS_MAX
-    {
-        *regions.entry(last.region.as_ref()).or_default() += 1;
-        // Whoever votes goes on, as long as it is not gone; then whoever is there. One that is gone keeps its vote only where
-        // there would be fewer voters without it. Among equals, one of a region with fewer voters.
-        let is_short = chosen.len() < now.len();
-        let rank = |it: &&Member| match (it.votes, it.presence) {
-            (true, Presence::There | Presence::Away) => Some(0),
-            (false, Presence::There) => Some(1),
-            (true, Presence::Gone) if is_short => Some(2),
-            _ => None,
-        };
-        let others = members.iter().filter(|it| !chosen.contains(it)).filter(|it| rank(it).is_some());
-        let place = |it: &&Member| (rank(it), regions.get(&it.region.as_ref()).copied(), it.id);
-        match others.min_by_key(place) {
-            Some(next) => chosen.push(next),
-            None => break,
-        }
-    }
+    let [kept, spread] = [true, false].map(|voters_stay| pick(members, leader, voters_stay));
+    // Nobody loses a vote unless that is better, so that no change is undone by the next.
+    let chosen = if crowding(&spread) < crowding(&kept) { spread } else { kept };
     let chosen: BTreeSet<u64> = chosen.into_iter().map(|it| it.id).collect();
     (!chosen.is_empty() && chosen != now).then_some(chosen)
 }
 
+/// The leader, and then one voter after the other from where there are fewest so far. `voters_stay`: whoever votes comes first
+/// all the same.
+fn pick(members: &[Member], leader: u64, voters_stay: bool) -> Vec<&Member> {
+    let voters = members.iter().filter(|it| it.votes).count();
+    let mut chosen: Vec<&Member> = members.iter().filter(|it| it.id == leader).collect();
+    while (1..VOTERS_MAX).contains(&chosen.len()) {
+        let may_vote = |it: &&Member| match it.presence {
+            Presence::There => true,
+            Presence::Away => it.votes,
+            // Only where there would be fewer voters without it.
+            Presence::Gone => it.votes && chosen.len() < voters,
+        };
+        let rank = |it: &&Member| {
+            (
+                it.presence == Presence::Gone,
+                voters_stay && !it.votes,
+                neighbours(it, &chosen),
+                !it.votes,
+                it.id,
+            )
+        };
+        let Some(next) = members.iter().filter(|it| !chosen.contains(it)).filter(may_vote).min_by_key(rank)
+        else {
+            break;
+        };
+        chosen.push(next);
+    }
+    chosen
+}
+
+/// How many voters stand in a member's region, and how many of them in its zone.
+fn neighbours(of: &Member, voters: &[&Member]) -> (usize, usize) {
+    let in_region = voters.iter().filter(|it| it.region == of.region);
+    (
+        in_region.clone().count(),
+        in_region.filter(|it| it.zone == of.zone || planted("votes-in-one-zone")).count(),
+    )
+}
+
+/// The same, summed over all voters.
+fn crowding(voters: &[&Member]) -> (usize, usize) {
+    voters.iter().map(|it| neighbours(it, voters)).fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
+}
+
 /// Who is to vote, if those are others than now, as the state knows the members. `leader` always does.
-pub(super) fn wanted(state: &State, members: &[super::Member], leader: u64) -> Option<BTreeSet<u64>> {
+pub(super) fn wanted(
+    now: ClusterTime,
+    state: &State,
+    members: &[super::Member],
+    leader: u64,
+) -> Option<BTreeSet<u64>> {
     let member = |it: &super::Member| Member {
         id: it.node.0,
         votes: it.is_voter,
-        presence: presence(state, it.node.0),
+        presence: presence(now, state, it.node.0),
         region: state.node(it.node).and_then(|node| node.region.clone()),
+        zone: state.node(it.node).and_then(|node| node.seat.zone.clone()),
     };
     choose(&members.iter().map(member).collect::<Vec<_>>(), leader)
 }
@@ -87,7 +121,7 @@ mod tests {
     use super::*;
 
     fn member(id: u64, votes: bool, presence: Presence) -> Member {
-        Member { id, votes, presence, region: None }
+        Member { id, votes, presence, region: None, zone: None }
     }
 
     fn in_region(id: u64, votes: bool, region: &str) -> Member {
@@ -132,11 +166,25 @@ mod tests {
     }
 
     #[test]
+    fn a_zone_that_joins_takes_a_vote_from_the_one_that_has_a_majority() {
+        let with = |votes: &[u64]| -> Vec<Member> {
+            let in_zone =
+                |(id, zone)| Member { zone: Name::new(zone).ok(), ..member(id, votes.contains(&id), There) };
+            (1..).zip(["a", "a", "a", "b", "b", "c", "c"]).map(in_zone).collect()
+        };
+        assert_eq!(chosen(&with(&[1, 2, 3, 4, 5]), 3), Some(vec![1, 3, 4, 5, 6]));
+        // And there it stays, whoever leads.
+        for leader in [1, 3, 4, 5, 6] {
+            assert_eq!(chosen(&with(&[1, 3, 4, 5, 6]), leader), None);
+        }
+    }
+
+    #[test]
     fn votes_are_spread_over_regions() {
         let regions = ["east", "east", "east", "west", "west", "west", "south", "south", "south"];
         let nine: Vec<Member> = (1..).zip(regions).map(|(id, region)| in_region(id, true, region)).collect();
         assert_eq!(chosen(&nine, 1), Some(vec![1, 2, 4, 5, 7]));
-        // Nobody loses a vote for that alone.
+        // Nobody loses a vote where they are spread as well as they can be.
         let six: Vec<Member> =
             (1..).zip(&regions[..6]).map(|(id, region)| in_region(id, id != 6, region)).collect();
         assert_eq!(chosen(&six, 1), None);

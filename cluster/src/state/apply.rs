@@ -77,6 +77,7 @@ impl State {
             Command::Access(order) => outcome(self.access.order(order, &self.resources)),
             Command::Edit(edit) => self.edit(edit, deltas),
             Command::Certificate(note) => outcome(self.certificate.note(note)),
+            Command::Seat(seat) => outcome(self.seat(batch.node, seat.clone())),
         }
     }
 
@@ -204,6 +205,7 @@ impl Step<'_> {
         let record = CallRecord::admitted(self.call, self.home, epoch, admit.clone(), target, at);
         self.state.slots.take(self.call, &record.slots);
         self.check_limits(&record);
+        self.state.census.add(&record);
         self.state.digest = self.state.digest.wrapping_add(digest::of_call(&record));
         let record = Arc::new(record);
         self.deltas.push(Delta::Call(record.clone()));
@@ -380,7 +382,9 @@ impl Step<'_> {
     fn update(&mut self, change: &Change, granted: Option<u16>) {
         if let Some(record) = self.state.calls.get_mut(&self.call) {
             let before = digest::of_call(record);
+            self.state.census.remove(record);
             Arc::make_mut(record).apply(change, granted, self.state.time);
+            self.state.census.add(record);
             let after = digest::of_call(record);
             self.state.digest = self.state.digest.wrapping_sub(before).wrapping_add(after);
             self.deltas.push(Delta::Call(record.clone()));
@@ -399,6 +403,7 @@ impl Step<'_> {
             cdr.facts.presented = Some(own.number);
         }
         self.state.calls.remove(&self.call);
+        self.state.census.remove(record);
         if !planted("slot-leaked-by-cancel") || end.status != 487 {
             self.state.slots.release(self.call, &record.slots);
         }

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::{Home, Node};
 use crate::codec;
+use crate::command::Seat;
 
 /// Mixes numbers and bytes into 64 bits. Not for adversaries: it finds replicas that went apart.
 pub(super) struct Mixer(u64);
@@ -28,7 +29,9 @@ impl Mixer {
     /// Mixes bytes and their length in.
     pub(super) fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
-        for part in bytes.chunks(8) {
+        let (words, part) = bytes.as_chunks::<8>();
+        words.iter().for_each(|word| self.number(u64::from_le_bytes(*word)));
+        if !part.is_empty() {
             let mut word = [0; 8];
             word.iter_mut().zip(part).for_each(|(to, from)| *to = *from);
             self.number(u64::from_le_bytes(word));
@@ -111,6 +114,11 @@ pub(super) fn of_node(id: NodeId, node: &Node) -> u64 {
             | node.drained.map_or(0, |it| it as u64 + 1),
     );
     node.region.iter().chain(&node.floating).for_each(|name| mixer.bytes(name.as_bytes()));
+    // Nothing where nothing is said, as before version 9.
+    if node.seat != Seat::default() {
+        mixer.number(u64::from(node.seat.weight.get()));
+        node.seat.zone.iter().for_each(|zone| mixer.bytes(zone.as_bytes()));
+    }
     mixer.finish()
 }
 

@@ -90,7 +90,7 @@ impl State {
     }
 
     pub(super) fn has_calls(&self, home: HomeId) -> bool {
-        self.calls.values().any(|record| record.home == home)
+        self.census.of_home(home) > 0
     }
 
     /// What a booting node brings, holds on to, and is given.
@@ -197,13 +197,13 @@ impl State {
                 None => drop(lost.insert(home)),
             }
         }
-        if !lost.is_empty() {
+        if lost.iter().any(|home| self.has_calls(*home)) {
             self.adopt(&lost, deltas);
         }
         self.forget_homes();
     }
 
-    /// Re-homes the calls of lost homes, each to where its id leads: to all survivors alike.
+    /// Re-homes the calls of lost homes, each to where its id leads: to all survivors, by their weights.
     fn adopt(&mut self, lost: &BTreeSet<HomeId>, deltas: &mut Vec<Delta>) {
         let adopters = self.adopters();
         let orphans = self.calls.values().filter(|record| lost.contains(&record.home));
@@ -214,7 +214,9 @@ impl State {
             let (to, epoch) = (to.home, to.epoch);
             if let Some(record) = self.calls.get_mut(&call) {
                 let before = digest::of_call(record);
+                self.census.remove(record);
                 Arc::make_mut(record).adopt(to, epoch);
+                self.census.add(record);
                 let after = digest::of_call(record);
                 self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
                 deltas.push(Delta::Adopted { record: record.clone(), from });

@@ -9,6 +9,7 @@ mod backup;
 mod balances;
 mod bindings;
 mod cdrs;
+mod census;
 mod certificate;
 mod digest;
 mod enrolments;
@@ -37,13 +38,14 @@ use crate::certificate::SharedCertificate;
 use crate::sink::SinkProgress;
 
 pub use backup::Restore;
+pub use census::Census;
 pub use homes::{Home, HomeKind};
 pub use nodes::Node;
 pub use snapshot::SnapshotError;
 
 /// The newest meaning of commands that this program knows: what [`State::apply_version`] may become. A change
 /// of what a command does branches on the state's version and raises this one.
-pub const APPLY_VERSION: u32 = 8;
+pub const APPLY_VERSION: u32 = 9;
 
 /// The first version in which a refused INVITE leaves room for another of the same Call-ID and CSeq, and an attempt that no
 /// other follows has its own end.
@@ -101,6 +103,7 @@ pub struct State {
     /// Which node lived each incarnation; the last is the newest.
     incarnations: BTreeMap<Incarnation, NodeId>,
     calls: BTreeMap<CallId, Arc<CallRecord>>,
+    census: Census,
     slots: slots::Slots,
     windows: BTreeMap<Name, windows::Windows>,
     invites: invites::Invites,
@@ -196,8 +199,13 @@ impl State {
     }
 
     /// The live calls, oldest first within an incarnation.
-    pub fn calls(&self) -> impl ExactSizeIterator<Item = &Arc<CallRecord>> {
+    pub fn calls(&self) -> impl ExactSizeIterator<Item = &Arc<CallRecord>> + DoubleEndedIterator {
         self.calls.values()
+    }
+
+    /// How many calls there are of each home and of each tenant.
+    pub fn census(&self) -> &Census {
+        &self.census
     }
 
     /// The nodes.
@@ -242,6 +250,11 @@ impl State {
             Scope::Gateway(_) => [0; 4],
         };
         Usage { concurrent: self.slots.used(scope) as u32, minute, hour, day, week }
+    }
+
+    /// How many slots are held of each scope that has any.
+    pub fn slots_used(&self) -> impl Iterator<Item = (&Scope, usize)> {
+        self.slots.iter().map(|(scope, held)| (scope, held.len()))
     }
 
     /// Every slot that is held.

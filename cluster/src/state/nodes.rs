@@ -10,10 +10,13 @@ use trunk::Name;
 
 use super::digest;
 use super::{APPLY_VERSION, Delta, State};
-use crate::command::{Batch, Boot, Booted, Command, DrainedUntil, Refused, Verdict};
+use crate::command::{Batch, Boot, Booted, Command, DrainedUntil, Refused, Seat, Verdict};
 
 /// The version of commands since which a node that was removed does not come back by booting.
 const LEFT_SINCE: u32 = 5;
+
+/// The version of commands since which nodes have zones and weights.
+const SEATS_SINCE: u32 = 9;
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +43,9 @@ pub struct Node {
     pub floating: Vec<Name>,
     /// The newest version of `apply` that its program knows.
     pub supports: u32,
+    /// Its zone and its weight. A snapshot has them in a section of their own.
+    #[serde(skip)]
+    pub seat: Seat,
 }
 
 impl State {
@@ -99,6 +105,7 @@ impl State {
             region: boot.region.clone(),
             floating: boot.floating.iter().map(|home| home.name.clone()).collect(),
             supports: boot.supports,
+            seat: before.map(|node| node.seat.clone()).unwrap_or_default(),
         };
         self.set_node(id, Some(node));
         deltas.push(Delta::Booted(id));
@@ -140,6 +147,18 @@ impl State {
     /// The log's term of the entry that is applied next.
     pub fn enter_term(&mut self, term: u64) {
         self.term = term;
+    }
+
+    /// Whether a node with this seat has yet to say so, and every node would understand it.
+    pub fn lacks_seat(&self, id: NodeId, seat: &Seat) -> bool {
+        self.apply_version >= SEATS_SINCE && self.nodes.get(&id).is_some_and(|node| node.seat != *seat)
+    }
+
+    /// A node says where it stands, and how large it is.
+    pub(super) fn seat(&mut self, id: NodeId, seat: Seat) -> Result<(), Refused> {
+        let node = self.nodes.get(&id).cloned().ok_or(Refused::UnknownNode(id))?;
+        self.set_node(id, Some(Node { seat, ..node }));
+        Ok(())
     }
 
     /// A leader holds a node dead.

@@ -1,8 +1,10 @@
 //! Who takes a home, and who a call: the same answer on every node.
 //!
-//! A home goes to the node that can hold it, stands in its region and holds the fewest; among equals, and for
-//! calls, by rendezvous hashing (each node draws from a fixed hash of the key and itself; the highest wins), so
-//! that a key moves only when it must. By hashing alone three homes of a dead node often went to one survivor.
+//! A home goes to the node that can hold it, stands in its region and would hold the fewest for its weight; then to the zone
+//! with the fewest; among equals, and for calls, by rendezvous hashing (each node draws from a fixed hash of the key and itself;
+//! the highest wins), so that a key moves only when it must. By hashing alone three homes of a dead node often go to one survivor.
+
+use std::collections::BTreeMap;
 
 use call::{CallId, Epoch, HomeId, NodeId};
 use machine::ClusterTime;
@@ -30,15 +32,55 @@ pub(super) struct Adopter {
     pub(super) epoch: Epoch,
     pub(super) drained: bool,
     region: Option<Name>,
+    weight: u64,
 }
 
 impl Adopter {
     /// Where a call goes whose home is lost.
     pub(super) fn choose<'a>(all: &'a [Adopter], call: CallId, region: Option<&Name>) -> Option<&'a Adopter> {
-        all.iter().min_by_key(|it| {
-            let score = score(b'c', &call.0.to_le_bytes(), it.node);
-            (it.drained, is_foreign(region, it.region.as_ref()), std::cmp::Reverse(score), it.node)
+        let class = |it: &Adopter| (it.drained, is_foreign(region, it.region.as_ref()));
+        let draw = |it: &Adopter| score(b'c', &call.0.to_le_bytes(), it.node);
+        let first = all.iter().min_by_key(|it| (class(it), std::cmp::Reverse(draw(it)), it.node))?;
+        let equals = || all.iter().filter(|it| class(it) == class(first));
+        if equals().all(|it| it.weight == first.weight) {
+            return Some(first);
+        }
+        let (lot, mut passed) = (draw(first) % equals().map(|it| it.weight).sum::<u64>(), 0);
+        equals().find(|it| {
+            passed += it.weight;
+            lot < passed
         })
+    }
+}
+
+/// How well each node suits one floating home, given who holds the others.
+struct Shares<'a> {
+    region: Option<&'a Name>,
+    by_node: BTreeMap<NodeId, u64>,
+    by_zone: BTreeMap<Option<&'a Name>, u64>,
+}
+
+impl<'a> Shares<'a> {
+    fn beside(state: &'a State, id: HomeId) -> Shares<'a> {
+        let region = state.homes.get(&id).and_then(|home| state.region_of(home));
+        let mut shares = Shares { region, by_node: BTreeMap::new(), by_zone: BTreeMap::new() };
+        let others = state.homes.iter().filter(|(other, home)| **other != id && home.floating().is_some());
+        for (holder, node) in others.filter_map(|(_, home)| state.nodes.get_key_value(&home.holder?)) {
+            *shares.by_node.entry(*holder).or_default() += 1;
+            *shares.by_zone.entry(node.seat.zone.as_ref()).or_default() += 1;
+        }
+        shares
+    }
+
+    /// The lower, the better.
+    fn rank(&self, id: NodeId, node: &Node) -> (bool, u64, u64) {
+        let then = self.by_node.get(&id).copied().unwrap_or(0) + 1;
+        let in_zone = self.by_zone.get(&node.seat.zone.as_ref()).copied().unwrap_or(0);
+        (
+            is_foreign(self.region, node.region.as_ref()),
+            (then << 32) / u64::from(node.seat.weight.get()),
+            in_zone,
+        )
     }
 }
 
@@ -58,6 +100,27 @@ impl State {
         })
     }
 
+    /// Where floating homes are still to go, if nothing else happens. Nodes yield in any order, so that among equals another
+    /// home may go in the end.
+    pub fn moves_ahead(&self) -> BTreeMap<HomeId, NodeId> {
+        // Without calls no move waits.
+        let mut then = State { nodes: self.nodes.clone(), homes: self.homes.clone(), ..State::default() };
+        let mut is_moving = true;
+        while std::mem::take(&mut is_moving) {
+            for id in self.homes.keys() {
+                let holder = then.homes.get(id).and_then(|home| then.nodes.get_key_value(&home.holder?));
+                if holder.is_some_and(|(holder, node)| then.should_yield(*holder, node, *id, self.time)) {
+                    let to = then.taker(*id, Place::Yielded);
+                    then.homes.entry(*id).and_modify(|home| home.holder = to);
+                    is_moving = true;
+                }
+            }
+        }
+        let moved =
+            then.homes.iter().zip(self.homes.values()).filter(|((_, then), now)| then.holder != now.holder);
+        moved.filter_map(|((id, home), _)| Some((*id, home.holder?))).collect()
+    }
+
     /// The node that delivers call detail records to a sink: whoever did last, as long as it can, or else any
     /// that rendezvous hashing finds.
     pub fn deliverer(&self, sink: &Name) -> Option<NodeId> {
@@ -71,16 +134,14 @@ impl State {
     }
 
     fn should_yield(&self, holder: NodeId, state: &Node, id: HomeId, now: ClusterTime) -> bool {
-        let Some(home) = self.homes.get(&id) else { return false };
         let Some(taker) = self.taker(id, Place::Yielded) else { return false };
         if state.drained.is_some() || !self.can_hold(holder, id) {
             return !planted("drained-keeps-its-homes");
         }
         let Some(to) = self.nodes.get(&taker) else { return false };
-        let rank =
-            |node, at: &Node| (is_foreign(self.region_of(home), at.region.as_ref()), self.load(node, id));
+        let shares = Shares::beside(self, id);
         // Each such move makes the shares more even, so that none is ever undone by the next.
-        if rank(taker, to) >= rank(holder, state) {
+        if shares.rank(taker, to) >= shares.rank(holder, state) {
             return false;
         }
         let settled = now.since(to.since) >= SETTLED && now.since(self.last_move()) >= PACE;
@@ -95,10 +156,10 @@ impl State {
             state.alive && other && self.can_hold(**node, id)
         });
         let able = able.filter(|(_, state)| place == Place::Orphan || state.drained.is_none());
+        let shares = Shares::beside(self, id);
         let best = able.min_by_key(|(node, state)| {
-            let foreign = is_foreign(self.region_of(home), state.region.as_ref());
             let score = score(b'h', home.name.as_bytes(), **node);
-            (state.drained.is_some(), foreign, self.load(**node, id), std::cmp::Reverse(score), **node)
+            (state.drained.is_some(), shares.rank(**node, state), std::cmp::Reverse(score), **node)
         });
         best.map(|(node, _)| *node)
     }
@@ -122,7 +183,14 @@ impl State {
             let held = || self.homes.iter().filter(|(_, home)| home.holder == Some(*node));
             let (home, held) = held().find(|(_, home)| home.is_fixed_of(*node)).or_else(|| held().next())?;
             let (drained, region) = (state.drained.is_some(), state.region.clone());
-            Some(Adopter { node: *node, home: *home, epoch: held.epoch, drained, region })
+            Some(Adopter {
+                node: *node,
+                home: *home,
+                epoch: held.epoch,
+                drained,
+                region,
+                weight: state.seat.weight.get().into(),
+            })
         });
         adopters.collect()
     }
@@ -133,12 +201,6 @@ impl State {
             HomeKind::Fixed { of } => self.nodes.get(of)?.region.as_ref(),
             HomeKind::Floating(spec) => spec.region.as_ref(),
         }
-    }
-
-    /// How many floating homes a node holds, `but` one.
-    fn load(&self, node: NodeId, but: HomeId) -> usize {
-        let held = self.homes.iter().filter(|(id, home)| **id != but && home.holder == Some(node));
-        held.filter(|(_, home)| home.floating().is_some()).count()
     }
 
     fn last_move(&self) -> ClusterTime {

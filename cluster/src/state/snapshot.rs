@@ -15,6 +15,7 @@ use super::{
     invites, nonce_uses, sinks, windows,
 };
 use crate::codec;
+use crate::command::Seat;
 
 /// Why a snapshot can't be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -72,6 +73,8 @@ enum Section {
     Access(Box<access::Access>),
     /// Not written where there is none, as before version 8.
     Certificate(Box<certificate::Certificate>),
+    /// Of a node, which stands before it. Not written where nothing is said, as before version 9.
+    Seat(NodeId, Seat),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -100,6 +103,8 @@ impl State {
         let sinks = (!sinks.is_empty()).then(|| Section::Sinks(sinks, Box::new(self.sinks)));
         let routes: Vec<_> = self.resources.routes.values().cloned().collect();
         let routes = Some(routes).filter(|routes| !routes.is_empty());
+        let seated = self.nodes.iter().filter(|(_, node)| node.seat != Seat::default());
+        let seats: Vec<_> = seated.map(|(id, node)| Section::Seat(*id, node.seat.clone())).collect();
         let head = Head {
             label,
             time: self.time,
@@ -131,6 +136,7 @@ impl State {
             .chain(balances.map(Box::new).map(Section::Balances))
             .chain(access.map(Box::new).map(Section::Access))
             .chain(certificate.map(Box::new).map(Section::Certificate))
+            .chain(seats)
             .chain(sinks)
             .chain(routes.map(Section::Routes))
             .chain(self.calls.into_values().flat_map(sections_of))
@@ -199,6 +205,7 @@ impl State {
                         state.sinks = *progress;
                     }
                     Section::Routes(all) => Arc::make_mut(&mut state.resources).set_routes(all),
+                    Section::Seat(node, seat) => state.seat(node, seat).map_err(|_| damaged)?,
                     Section::End => {
                         state.digest = digest.wrapping_sub(state.kept_apart());
                         return match label {
@@ -242,6 +249,7 @@ impl State {
         }
         self.slots.take(record.id, &record.slots);
         self.invites.decide(&record.admit.key, record.id, None);
+        self.census.add(&record);
         self.calls.insert(record.id, record);
         Some(())
     }
@@ -256,15 +264,16 @@ impl State {
     /// Whether the parts that are kept twice agree: for tests and the simulation.
     pub fn is_consistent(&self) -> bool {
         let mut slots = super::slots::Slots::default();
-        let mut calls = 0u64;
+        let mut census = super::Census::default();
         for record in self.calls.values() {
             slots.take(record.id, &record.slots);
-            calls = calls.wrapping_add(digest::of_call(record));
+            census.add(record);
         }
         let held = self.calls.values().map(|record| record.slots.len()).sum::<usize>();
         let alive = |node: &NodeId| self.nodes.get(node).is_some_and(|node| node.alive);
         slots.digest == self.slots.digest
             && self.slots().count() == held
+            && census == self.census
             && self.roster == self.roster_again()
             && self.bindings.is_consistent()
             && self.enrolments.is_consistent()

@@ -368,6 +368,15 @@ fn tokens_and_changes_that_may_come_too_late() {
 }
 
 #[test]
+fn where_a_node_stands_and_how_large_it_is() {
+    small(Command::Seat(cluster::Seat::default()), &[23, 0, 1]);
+    small(
+        Command::Seat(cluster::Seat { zone: Some(name("z")), weight: 16.try_into().unwrap() }),
+        &[23, 1, 1, b'z', 16],
+    );
+}
+
+#[test]
 fn what_nodes_share_of_their_certificate() {
     let note = CertificateNote { follows: 3, text: "{}".to_owned() };
     small(Command::Certificate(Box::new(note)), &[22, 3, 2, b'{', b'}']);

@@ -126,7 +126,7 @@ impl Crew {
     }
 
     /// Yields whatever should be, as the holders would; gives how many moved.
-    fn yields(&mut self) -> usize {
+    pub fn yields(&mut self) -> usize {
         let mut moved = 0;
         let nodes: Vec<u64> = self.state.nodes().map(|(id, _)| id.0).collect();
         for node in nodes {
@@ -140,7 +140,7 @@ impl Crew {
         moved
     }
 
-    fn shares(&self, nodes: &[u64]) -> Vec<usize> {
+    pub fn shares(&self, nodes: &[u64]) -> Vec<usize> {
         let floating = |node| {
             let all = self.state.homes().filter(|(_, home)| home.floating().is_some());
             all.filter(|(_, home)| home.holder == Some(NodeId(node))).count()
@@ -169,7 +169,7 @@ pub fn floating(text: &str, nodes: &[u64]) -> FloatingHome {
     }
 }
 
-fn floats(count: usize) -> Vec<FloatingHome> {
+pub fn floats(count: usize) -> Vec<FloatingHome> {
     (1..=count).map(|n| floating(&format!("f{n}"), &[])).collect()
 }
 

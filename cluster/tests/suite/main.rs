@@ -20,6 +20,7 @@ mod net;
 mod quic;
 mod rating;
 mod registrations;
+mod seats;
 mod several;
 mod sinks;
 mod speakers;

@@ -14,7 +14,6 @@ use trunk::{Name, Party, Word};
 use utoipa::ToSchema;
 
 use crate::access::Caller;
-use crate::members::calls_by_home;
 use crate::problem::Problem;
 
 /// Which of the live calls are wanted.
@@ -103,17 +102,22 @@ pub(crate) async fn calls(
             && wanted.trunk.as_deref().is_none_or(is_of)
             && wanted.number.as_deref().is_none_or(has)
     };
-    let mut records: Vec<_> = node.cluster().read(|state| state.calls().filter(is_wanted).cloned().collect());
-    let (count, limit) = (records.len(), wanted.limit.unwrap_or(usize::MAX));
-    let mut next = None;
-    if let Some(after) = after {
-        records.retain(|record| record.id > after);
-        let is_more = records.len() > limit;
-        records.truncate(limit);
-        next = records.last().filter(|_| is_more).map(|record| record.id.to_string());
-    } else {
-        records.drain(..count.saturating_sub(limit));
-    }
+    let limit = wanted.limit.unwrap_or(usize::MAX);
+    let (count, mut records): (usize, Vec<_>) = node.cluster().read(|state| {
+        let found = || state.calls().filter(is_wanted);
+        let count = match (&wanted.trunk, &wanted.number) {
+            (None, None) => state.census().of_tenants(|tenant| caller.sees(tenant)).iter().sum(),
+            _ => found().count(),
+        };
+        // One more than a page shows whether another follows.
+        let page =
+            |after| found().filter(|it| it.id > after).take(limit.saturating_add(1)).cloned().collect();
+        (count, after.map_or_else(|| found().rev().take(limit).cloned().collect(), page))
+    });
+    records.sort_unstable_by_key(|record| record.id);
+    let is_more = records.len() > limit;
+    records.truncate(limit);
+    let next = records.last().filter(|_| is_more).map(|record| record.id.to_string());
     let items = records.iter().map(|record| call(&node, record)).collect();
     Ok(Json(CallList { items, next, count }))
 }
@@ -251,7 +255,6 @@ fn all_homes(node: &NodeHandle) -> Vec<HomeRow> {
     let listening = node.addresses();
     let own = node.config().id;
     node.cluster().read(|state| {
-        let calls = calls_by_home(state);
         let floats = |ip: IpAddr| {
             let mut floating = state.homes().filter_map(|(_, home)| home.floating());
             floating.any(|spec| spec.address == ip)
@@ -269,7 +272,7 @@ fn all_homes(node: &NodeHandle) -> Vec<HomeRow> {
                 address: floating.map(|spec| spec.address.to_string()),
                 holder: home.holder.map(|holder| holder.0),
                 epoch: home.epoch.0,
-                calls: calls.get(&id).copied().unwrap_or(0),
+                calls: state.census().of_home(id),
                 addresses,
             }
         };

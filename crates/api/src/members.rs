@@ -53,6 +53,10 @@ pub(crate) struct NodeRow {
     calls: usize,
     incarnation: Option<u32>,
     cdrs_durable: Option<u64>,
+    /// What it may fail together with
+    zone: Option<String>,
+    /// Its share of the homes, beside the weights of the others
+    weight: Option<u32>,
 }
 
 /// All nodes.
@@ -78,6 +82,17 @@ pub(crate) struct Status {
     homes: Option<usize>,
     calls: Option<usize>,
     pub(crate) nodes: Vec<NodeRow>,
+    /// Floating homes that are still to move, until shares are even and drained nodes hold none
+    moves: Vec<Move>,
+}
+
+/// A floating home that is to move.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct Move {
+    home: String,
+    from: u64,
+    to: u64,
+    calls: usize,
 }
 
 impl Status {
@@ -161,7 +176,21 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         homes: Some(homes),
         calls: Some(calls),
         nodes: rows(node),
+        moves: node.cluster().read(moves),
     }
+}
+
+fn moves(state: &cluster::State) -> Vec<Move> {
+    let row = |(id, to): (HomeId, NodeId)| {
+        let home = state.home(id)?;
+        Some(Move {
+            home: home.name.to_string(),
+            from: home.holder?.0,
+            to: to.0,
+            calls: state.census().of_home(id),
+        })
+    };
+    state.moves_ahead().into_iter().filter_map(row).collect()
 }
 
 fn is_heard(node: &NodeHandle, reports: &Reports, id: NodeId) -> bool {
@@ -223,6 +252,8 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
             calls: load.calls,
             incarnation: it.map(|it| it.incarnation.0),
             cdrs_durable: it.map(|it| it.cdrs_durable),
+            zone: it.and_then(|it| it.seat.zone.as_ref()).map(ToString::to_string),
+            weight: it.map(|it| it.seat.weight.get()),
         }
     };
     ids.iter().map(row).collect()
@@ -245,15 +276,6 @@ fn leader_lights(leader: Option<NodeId>, reports: &Reports) -> BTreeMap<NodeId, 
 fn ms(us: u64) -> Option<f64> {
     #[allow(clippy::cast_precision_loss)] // at most a second
     (us > 0).then_some(us as f64 / 1_000.0)
-}
-
-/// One pass over the calls for all homes.
-pub(crate) fn calls_by_home(state: &cluster::State) -> BTreeMap<HomeId, usize> {
-    let mut calls = BTreeMap::new();
-    for record in state.calls() {
-        *calls.entry(record.home).or_insert(0) += 1;
-    }
-    calls
 }
 
 /// Who joins.

@@ -1,12 +1,10 @@
 //! The whole cluster at a glance, in one small answer.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use axum::Extension;
 use axum::extract::State;
 use axum::response::Json;
-use call::Phase;
 use cluster::State as Replicated;
 use node::NodeHandle;
 use serde::Serialize;
@@ -77,12 +75,11 @@ pub(crate) async fn overview(
         status = status.for_tenants();
     }
     Json(node.cluster().read(|state| {
-        let own = || state.calls().filter(|it| caller.sees(it.admit.plan.tenant.as_ref()));
-        let (count, resources) = (own().count(), state.resources());
-        let answered = own().filter(|it| matches!(it.phase, Phase::Answered { .. })).count();
+        let [ringing, answered] = state.census().of_tenants(|tenant| caller.sees(tenant));
+        let (count, resources) = (ringing + answered, state.resources());
         let placed = caller.tenant.is_none().then(|| state.cdrs_made() + count as u64);
         Overview {
-            calls: CallCounts { answered, ringing: count - answered, placed },
+            calls: CallCounts { answered, ringing, placed },
             busiest: busiest(state, &caller),
             trunks: resources.trunks.values().filter(|it| caller.sees(it.tenant.as_ref())).count(),
             gateways: resources.gateways.values().filter(|it| caller.sees(it.tenant.as_ref())).count(),
@@ -102,15 +99,12 @@ pub(crate) fn alerts(node: &NodeHandle, caller: &Caller, status: &Status) -> Vec
 
 /// The trunks and gateways with the most calls, and their limits.
 fn busiest(state: &Replicated, caller: &Caller) -> Vec<Busy> {
-    let mut used: BTreeMap<&Scope, u64> = BTreeMap::new();
     let is_seen = |scope: &Scope| match scope {
         Scope::Trunk(name) => caller.sees_trunk(name, state.resources()),
         Scope::Gateway(name) => caller.sees_gateway(name, state.resources()),
     };
-    for (scope, ..) in state.slots() {
-        *used.entry(scope).or_default() += 1;
-    }
-    let mut rows: Vec<(&Scope, u64)> = used.into_iter().filter(|(scope, _)| is_seen(scope)).collect();
+    let used = state.slots_used().map(|(scope, used)| (scope, used as u64));
+    let mut rows: Vec<(&Scope, u64)> = used.filter(|(scope, _)| is_seen(scope)).collect();
     rows.sort_by_key(|(_, used)| Reverse(*used));
     let row = |(scope, used): (&Scope, u64)| Busy {
         kind: scope.kind(),

@@ -403,6 +403,9 @@ impl Role {
     }
 }
 
+/// For so many seconds a command waits until a node is drained.
+pub const DRAIN_S: u64 = 60;
+
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// Print whether the cluster decides, who leads, and how each node is
@@ -437,7 +440,7 @@ pub enum NodeCommand {
         #[arg(value_name = "NODE")]
         node: String,
         /// How long to wait, in seconds; 0: not at all
-        #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+        #[arg(long, value_name = "SECONDS", default_value_t = DRAIN_S)]
         timeout: u64,
     },
     /// Let a drained node take homes and calls again
@@ -448,10 +451,8 @@ pub enum NodeCommand {
         node: String,
     },
     /// Take a node out of the cluster for good: drained, or dead with --force
-    #[command(
-        after_help = "Examples:\n  banyan node drain 2 && banyan node remove 2\n  banyan node remove 3 --force   \
-        # its machine burnt down\n\nIts process ends, if it runs. Nothing of it is left behind."
-    )]
+    #[command(after_help = "Examples:\n  banyan node remove 2 --drain\n  banyan node remove 3 --force   \
+        # its machine burnt down\n\nIts process ends, if it runs. Nothing of it is left behind.")]
     Remove {
         /// Its id or name
         #[arg(value_name = "NODE")]
@@ -459,6 +460,9 @@ pub enum NodeCommand {
         /// The node is dead and never comes back
         #[arg(long)]
         force: bool,
+        /// Move its homes and calls to others first, as `drain` does
+        #[arg(long, conflicts_with = "force")]
+        drain: bool,
     },
     /// Fetch the state anew from the other nodes, while this node's server is stopped
     #[command(

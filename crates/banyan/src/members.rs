@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::cli::{Format, NodeCommand};
+use crate::cli::{DRAIN_S, Format, NodeCommand};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, say};
@@ -27,7 +27,10 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
             say(&format!("node {node} takes homes and calls again"));
             Ok(())
         }
-        NodeCommand::Remove { node, force } => {
+        NodeCommand::Remove { node, force, drain: drains } => {
+            if *drains {
+                drain(client, node, DRAIN_S)?;
+            }
             client.delete(&path(node, if *force { "?force=true" } else { "" }))?;
             say(&format!("node {node} removed"));
             Ok(())
@@ -45,12 +48,27 @@ fn status(client: &Client, format: Format) -> Result {
         Format::Table => {
             say(&headline(&status));
             say(&format!("\n{}", output::table(&nodes, COLUMNS)));
+            if nodes.iter().any(is_seated) {
+                say(&format!("\n{}", output::table(&nodes, SEATS)));
+            }
+            if let Some(moves) = status.get("moves").and_then(Value::as_array).filter(|it| !it.is_empty()) {
+                say(&format!(
+                    "\n{} home(s) still to move, one at a time:\n{}",
+                    moves.len(),
+                    output::table(moves, MOVES)
+                ));
+            }
         }
         Format::Json => output::item(&status, format, COLUMNS)?,
         Format::Csv | Format::Toml => output::list(&nodes, format, COLUMNS)?,
     }
     // Scripts ask this before they go on.
     if status.get("quorum").and_then(Value::as_bool) == Some(true) { Ok(()) } else { Err(Failure::Said(1)) }
+}
+
+/// Whether a node's file says something of zone or weight.
+fn is_seated(node: &Value) -> bool {
+    node.get("zone").is_some_and(Value::is_string) || node.get("weight").and_then(Value::as_u64) > Some(1)
 }
 
 /// The cluster in a line or two.
@@ -136,6 +154,17 @@ const COLUMNS: &[Column] = &[
     column("VERSION", "version"),
     column("ADDRESS", "cluster_address"),
 ];
+
+const SEATS: &[Column] = &[
+    column("ID", "id"),
+    column("ZONE", "zone"),
+    column("ROLE", "role"),
+    column("WEIGHT", "weight"),
+    column("FLOATING HOMES", "floating_homes"),
+];
+
+const MOVES: &[Column] =
+    &[column("HOME", "home"), column("FROM", "from"), column("TO", "to"), column("CALLS", "calls")];
 
 #[cfg(test)]
 mod tests {

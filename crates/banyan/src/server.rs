@@ -316,6 +316,8 @@ fn settings(file: &NodeFile, certificates: Option<&Certificates>) -> NodeConfig 
         file.sip.listen.iter().map(|it| (it.transport, it.address)).collect();
     let mut config = NodeConfig::new(call::NodeId(file.node.id), file.node.name.as_str(), listen);
     config.region.clone_from(&file.node.region);
+    config.seat.zone.clone_from(&file.node.zone);
+    config.seat.weight = file.node.weight.try_into().unwrap_or(config.seat.weight);
     config.advertise = file.sip.advertise.as_ref().map(ToString::to_string);
     config.domain = file.sip.domain.clone();
     config.reject_unknown_sources = file.sip.unknown_sources == UnknownSources::Reject;

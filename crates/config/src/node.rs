@@ -45,6 +45,10 @@ pub struct NodeSection {
     pub data_dir: PathBuf,
     /// Where it stands.
     pub region: Option<Name>,
+    /// What it may fail together with.
+    pub zone: Option<Name>,
+    /// Its share of the homes, beside the weights of the others.
+    pub weight: u32,
     /// How many threads carry calls; 0: as many as the load needs.
     pub threads: u32,
 }
@@ -303,6 +307,8 @@ impl NodeFile {
                 name: default_name(id),
                 data_dir: PathBuf::from("./banyan-data"),
                 region: None,
+                zone: None,
+                weight: 1,
                 threads: 0,
             },
             sip: SipSection {
@@ -354,6 +360,8 @@ impl NodeFile {
             v.field("name", &mut self.node.name);
             v.field("data_dir", &mut self.node.data_dir);
             v.field("region", &mut self.node.region);
+            v.field("zone", &mut self.node.zone);
+            v.number("weight", &mut self.node.weight, 1..=1_000);
             v.number("threads", &mut self.node.threads, 0..=64);
         });
         v.table("sip", |v| {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call::{NodeId, Secret};
-use cluster::{APPLY_VERSION, FloatingHome, Pace};
+use cluster::{APPLY_VERSION, FloatingHome, Pace, Seat};
 use transaction::Times;
 use transport::{StreamLimits, Tls};
 use trunk::{Name, NameError, Transport};
@@ -23,6 +23,8 @@ pub struct NodeConfig {
     pub name: String,
     /// Where it stands: homes of its region come to it first.
     pub region: Option<Name>,
+    /// Its zone and its weight.
+    pub seat: Seat,
     /// Where it listens for SIP.
     pub listen: Vec<(Transport, SocketAddr)>,
     /// What Via and Contact say instead of the bound address.
@@ -121,6 +123,7 @@ impl NodeConfig {
             id,
             name: name.to_owned(),
             region: None,
+            seat: Seat::default(),
             listen,
             advertise: None,
             domain: "localhost".to_owned(),

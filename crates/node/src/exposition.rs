@@ -99,10 +99,13 @@ impl Parts {
         counter(out, "proposal_batches_total", "batches of this node that were committed", commits.count);
         counter(out, "proposals_total", "commands in these batches", commits.bytes);
         histogram(out, "commit_seconds", "from a batch's sending until it was applied here", &commits);
-        let (calls, slots, down) = self
-            .site
-            .cluster
-            .read(|state| (state.calls().len(), state.slots().count(), state.targets_down()));
+        let (calls, slots, down) = self.site.cluster.read(|state| {
+            (
+                state.calls().len(),
+                state.slots_used().map(|(_, used)| used).sum::<usize>(),
+                state.targets_down(),
+            )
+        });
         // As many of its bits as every reader of metrics keeps.
         let digest = self.site.cluster.read(cluster::State::digest) >> 12;
         gauge(out, "state_digest", "equal on nodes that have applied the same", digest);

@@ -172,7 +172,8 @@ mod tests {
     }
 
     const NONE: Load = Load {
-        backlog: Backlog { commands: 0, oldest: Duration::ZERO, ..Load::default() },
+        backlog: Backlog { commands: 0, oldest: Duration::ZERO },
+        lag: Lag { pieces: 0, oldest: Duration::ZERO },
         calls: 0,
         in_setup: 0,
     };

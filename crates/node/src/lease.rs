@@ -17,8 +17,8 @@ use crate::site::Site;
 const PATIENCE: u32 = 4;
 
 /// How often the lease is looked at within the silence after which a node counts as dead; a lease is half of that.
-pub(crate) const LOOKS: u32 = 20;
-const EVERY_MAX: Duration = Duration::from_millis(50);
+pub(crate) const LOOKS: u32 = 25;
+const EVERY_MAX: Duration = Duration::from_millis(40);
 
 /// The right to speak for this node's homes.
 pub(crate) struct Lease {
@@ -55,7 +55,7 @@ impl Lease {
         until.is_some()
     }
 
-    /// How often that is done: ten times within each lease, so that what knows its end is told of the next in time.
+    /// How often that is done: twelve times within each lease, so that what knows its end is told of the next in time.
     pub(crate) fn every(&self) -> Duration {
         let cluster = self.site.config.cluster.as_ref();
         cluster.map_or(EVERY_MAX, |it| (it.detect / LOOKS).min(EVERY_MAX))

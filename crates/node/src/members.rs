@@ -210,12 +210,12 @@ impl NodeHandle {
     pub fn load_of(&self, node: NodeId) -> Load {
         self.cluster().read(|state| {
             let mut load = Load::default();
-            for (_, home) in state.homes().filter(|(_, home)| home.holder == Some(node)) {
+            for (id, home) in state.homes().filter(|(_, home)| home.holder == Some(node)) {
                 load.homes += 1;
+                load.calls += state.census().of_home(id);
                 load.floating += usize::from(home.floating().is_some());
             }
-            let is_held = |id| state.home(id).is_some_and(|home| home.holder == Some(node));
-            load.calls = state.calls().filter(|record| is_held(record.home)).count();
+
             load
         })
     }

@@ -93,7 +93,7 @@ pub enum StartError {
 }
 
 /// How often the relay is asked what it noticed, and how late that happens is measured.
-const TICK: Duration = Duration::from_millis(50);
+const TICK: Duration = Duration::from_millis(40);
 /// How often leftovers are cleared.
 const HOUSEKEEPING: Duration = Duration::from_millis(250);
 /// How often a draining node looks whether its calls have ended.
@@ -392,14 +392,14 @@ async fn keep_lease(parts: Arc<Parts>) {
         if parts.lease.heed() {
             parts.emergencies.report();
         }
-        parts.site.sleep(parts.lease.every()).await;
+        parts.site.world.spawn.sleep_until(parts.site.now().next_beat(parts.lease.every())).await;
     }
 }
 
 async fn tick(parts: Arc<Parts>) {
     let mut events = Vec::new();
     loop {
-        let due = parts.site.now() + TICK;
+        let due = parts.site.now().next_beat(TICK);
         parts.site.world.spawn.sleep_until(due).await;
         parts.overload.tick(due);
         parts.calls.tick();
@@ -417,6 +417,7 @@ async fn housekeeping(parts: Arc<Parts>) {
         parts.keeper.share_homes().await;
         if !parts.keeper.has_departed() {
             parts.site.cluster.reclaim().await;
+            parts.site.cluster.cluster().take_seat(&parts.site.config.seat);
         }
         parts.carriers.tend();
         parts.probes.tend();

@@ -163,7 +163,10 @@ impl Replica {
 
     /// The records of all live calls of a home.
     pub(crate) fn records(&self, home: HomeId) -> Vec<Arc<CallRecord>> {
-        self.cluster.read(|state| state.calls().filter(|record| record.home == home).cloned().collect())
+        self.cluster.read(|state| {
+            let of_home = state.calls().filter(|record| record.home == home);
+            of_home.take(state.census().of_home(home)).cloned().collect()
+        })
     }
 
     /// The homes that this node holds, as of the last batch.
@@ -199,8 +202,9 @@ impl Replica {
 
     /// The home that this node should give up, and whether it is its own address: then others adopt the calls.
     pub(crate) fn to_yield(&self) -> Option<Leaving> {
+        let now = self.time();
         self.cluster.read(|state| {
-            let id = state.next_yield(self.cluster.node(), state.time())?;
+            let id = state.next_yield(self.cluster.node(), now)?;
             let home = state.home(id)?;
             Some(Leaving { id, epoch: home.epoch, is_own: home.floating().is_none() })
         })

@@ -64,6 +64,7 @@ mod t60_routing;
 mod t60_sink_keys;
 mod t60_sinks;
 mod t60_sinks_away;
+mod t60_sizes;
 mod t60_soak;
 mod t60_windows;
 mod t70_upgrade;

@@ -1,4 +1,5 @@
-//! Nine nodes. Two die at once, the one that leads among them, then a third: no call is lost, and a tenth takes its share.
+//! Nine nodes. Two die at once, the one that leads among them, then a third: no call is lost, and a tenth takes its share. Nor is one
+//! when a zone of three goes dark.
 
 use std::time::Duration;
 
@@ -13,12 +14,10 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
-    let (each, hold) = length((20, 50), (200, 90));
+    let (each, hold) = length((20, 58), (200, 90));
     let crowd = Crowd { homes: NODES, each, rate: 10.0, hold: Duration::from_secs(hold) };
     let setup = Setup { founders: NODES, homes: NODES, detect: DETECT, ..Setup::default() };
-    // It asks the API more often than its guard against floods allows.
-    let unguarded = |_: &Trio, file: String| file.replace("[http]\n", "[http]\nrate_per_minute = 1000000\n");
-    let mut cluster = Trio::start_with(&setup, unguarded, |trio| crowd.resources(trio));
+    let mut cluster = Trio::start(&setup, |trio| crowd.resources(trio));
     await_five_votes(&cluster);
     let calls = crowd.call(&cluster);
 
@@ -40,6 +39,33 @@ fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
     cluster.ordered(asked, &["join", &format!("{}@{at}", NODES + 1)]);
     cluster.node_mut(NODES + 1).wait_ready();
     cluster.spread();
+    calls.all_complete(&cluster);
+    cluster.assert_no_panic();
+}
+
+#[test]
+fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices() {
+    let crowd =
+        Crowd { homes: NODES, each: length(10, 200), rate: 10.0, hold: Duration::from_secs(length(15, 45)) };
+    let setup = Setup { founders: NODES, homes: NODES, detect: DETECT, ..Setup::default() };
+    // By their ids alone, three of the five votes would be in the first.
+    let zone = |id: u8| id.div_ceil(3);
+    let stands = |file: String, id| {
+        file.replace(&format!("id = {id}\n"), &format!("id = {id}\nzone = \"z{}\"\n", zone(id)))
+    };
+    let mut cluster =
+        Trio::start_with(&setup, |_, file| (1..=NODES).fold(file, stands), |trio| crowd.resources(trio));
+    wait::until("no zone has more than two of five votes", PATIENCE, || {
+        let rows = items(cluster.node(1), "nodes");
+        let mut votes = ["z1", "z2", "z3"]
+            .map(|zone| rows.iter().filter(|row| row["voter"] == true && row["zone"] == zone).count());
+        votes.sort_unstable();
+        votes == [1, 2, 2]
+    });
+    let calls = crowd.call(&cluster);
+    let dark = zone(cluster.await_leader());
+    (1..=NODES).filter(|id| zone(*id) == dark).for_each(|id| cluster.node_mut(id).kill());
+    await_homes(&cluster);
     calls.all_complete(&cluster);
     cluster.assert_no_panic();
 }

@@ -22,7 +22,10 @@ use crate::t30_identity::{Call, bind, line, receive};
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Keys whose two values another test has, by its name.
-const ELSEWHERE: [(&str, &[&str], &str); 19] = [
+const ELSEWHERE: [(&str, &[&str], &str); 22] = [
+    ("[node]", &["zone"], "t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices"),
+    ("[node]", &["weight"], "t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up"),
+    ("[node]", &["threads"], "t60_calls_are_shared_among_as_many_threads_as_the_node_file_says"),
     ("[node]", &["region"], "t20_a_home_goes_to_the_node_of_its_region"),
     (
         "[sip.tls]",

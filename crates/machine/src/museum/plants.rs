@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 106] = [
+pub static PLANTS: [Plant; 108] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -305,6 +305,8 @@ pub static PLANTS: [Plant; 106] = [
         "I-49, RFC 3261 section 7.5",
         50,
     ),
+    plant("followers-sleep-on", "a follower whose leader grants nothing gets no ticks again", "healing", 1),
+    plant("votes-in-one-zone", "votes are given without a look at zones", "healing", 137),
     plant("log-overstated", "a candidate says that its log is longer than any", "I-45", 2),
     plant("batch-at-own-time", "each node applies a batch at its own civil time", "I-46", 15),
     plant("newcomer-says-nothing", "a node that waits with an empty disk does not say what for", "I-47", 8),

@@ -1,0 +1,55 @@
+//! How many live calls there are, counted as they change. `apply` waits for whoever looks at the state, and a dashboard asks
+//! every second: it can't go through a hundred thousand records for that. Not stored, since it follows from the calls.
+
+use std::collections::BTreeMap;
+
+use call::{CallRecord, HomeId, Phase};
+use trunk::Name;
+
+/// The live calls in numbers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Census {
+    by_home: BTreeMap<HomeId, usize>,
+    /// By their tenant, and whether they were answered.
+    by_tenant: BTreeMap<(Option<Name>, bool), usize>,
+}
+
+impl Census {
+    /// How many calls a home has.
+    pub fn of_home(&self, home: HomeId) -> usize {
+        self.by_home.get(&home).copied().unwrap_or(0)
+    }
+
+    /// How many calls of these tenants ring, and how many were answered.
+    pub fn of_tenants(&self, is_meant: impl Fn(Option<&Name>) -> bool) -> [usize; 2] {
+        [false, true].map(|wanted| {
+            let counts = |(tenant, is_answered): &(Option<Name>, bool)| {
+                *is_answered == wanted && is_meant(tenant.as_ref())
+            };
+            self.by_tenant.iter().filter(|(key, _)| counts(key)).map(|(_, count)| count).sum()
+        })
+    }
+
+    /// A call counts, as it is.
+    pub(super) fn add(&mut self, record: &CallRecord) {
+        *self.by_home.entry(record.home).or_default() += 1;
+        *self.by_tenant.entry(tenant_of(record)).or_default() += 1;
+    }
+
+    /// A call counts no more, as it was.
+    pub(super) fn remove(&mut self, record: &CallRecord) {
+        lower(&mut self.by_home, &record.home);
+        lower(&mut self.by_tenant, &tenant_of(record));
+    }
+}
+
+fn tenant_of(record: &CallRecord) -> (Option<Name>, bool) {
+    (record.admit.plan.tenant.clone(), matches!(record.phase, Phase::Answered { .. }))
+}
+
+fn lower<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
+    match counts.get_mut(key) {
+        Some(count @ 2..) => *count -= 1,
+        _ => drop(counts.remove(key)),
+    }
+}

@@ -1,0 +1,85 @@
+//! Zones and weights of nodes, and what they mean to homes and calls.
+
+use call::NodeId;
+use cluster::{Command, DrainedUntil, Outcome, Seat, State};
+use proptest::prelude::*;
+
+use crate::homes::{Crew, floats};
+use crate::support::name;
+
+fn seat(zone: &str, weight: u32) -> Seat {
+    Seat { zone: Some(name(zone)), weight: weight.try_into().unwrap() }
+}
+
+/// A node for each seat; the first holds all homes.
+fn seated(homes: usize, seats: &[(&str, u32)]) -> Crew {
+    let mut crew = Crew::with_homes(seats.len() as u64, &floats(homes));
+    for (node, (zone, weight)) in (1..).zip(seats) {
+        assert_eq!(crew.say(node, Command::Seat(seat(zone, *weight))), Outcome::Done);
+    }
+    crew
+}
+
+#[test]
+fn homes_are_shared_by_weight_also_after_a_death() {
+    let mut crew = seated(12, &[("a", 2), ("a", 4), ("a", 6)]);
+    while crew.yields() > 0 {}
+    assert_eq!(crew.shares(&[1, 2, 3]), [2, 4, 6]);
+    crew.evict(3);
+    assert_eq!(crew.shares(&[1, 2]), [4, 8]);
+}
+
+#[test]
+fn fewer_homes_than_nodes_are_in_as_many_zones() {
+    let mut crew = seated(3, &["a", "a", "a", "a", "a", "a", "a", "b", "c"].map(|zone| (zone, 1)));
+    while crew.yields() > 0 {}
+    assert_eq!(crew.shares(&[8, 9]), [1, 1]);
+}
+
+#[test]
+fn calls_of_a_lost_address_are_shared_by_weight() {
+    let mut crew = seated(0, &[("a", 1), ("a", 3), ("a", 1)]);
+    (0..400).for_each(|_| _ = crew.call_on("n3"));
+    crew.evict(3);
+    let [small, large, lost] = ["n1", "n2", "n3"].map(|home| crew.state.census().of_home(crew.home(home).0));
+    assert_eq!((small + large, lost), (400, 0));
+    // A quarter of 400, give or take three standard deviations of 8.7.
+    assert!((74..=126).contains(&small), "{small}");
+}
+
+#[test]
+fn moves_are_known_before_they_are_made() {
+    let mut crew = seated(4, &[("a", 1), ("a", 3)]);
+    let takers = |crew: &Crew| crew.state.moves_ahead().into_values().map(|node| node.0).collect::<Vec<_>>();
+    assert_eq!(takers(&crew), [2, 2, 2]);
+    assert_eq!((crew.yields(), takers(&crew)), (3, vec![]));
+    crew.say(1, Command::Drain { node: NodeId(2), until: DrainedUntil::Resume });
+    assert_eq!(takers(&crew), [1, 1, 1]);
+}
+
+#[test]
+fn a_seat_is_said_once_all_understand_it_and_outlives_restarts_and_snapshots() {
+    let (mut crew, own) = (Crew::new(1), seat("a", 8));
+    crew.say(1, Command::RaiseVersion(8));
+    assert!(!crew.state.lacks_seat(NodeId(1), &own));
+    crew.say(1, Command::RaiseVersion(9));
+    assert!(crew.state.lacks_seat(NodeId(1), &own));
+    crew.say(1, Command::Seat(own.clone()));
+    crew.boot(1, &[]);
+    let bytes: Vec<u8> = crew.state.clone().into_snapshot(Vec::new()).flatten().collect();
+    let (_, again) = State::from_snapshot(&bytes).unwrap();
+    assert_eq!((&again.node(NodeId(1)).unwrap().seat, again.digest()), (&own, crew.state.digest()));
+    assert!(again.is_consistent() && !again.lacks_seat(NodeId(1), &own));
+}
+
+proptest! {
+    #[test]
+    fn homes_come_to_rest_whatever_the_seats(
+        homes in 1..12_usize,
+        seats in prop::collection::vec((prop::sample::select(vec!["a", "b", "c"]), 1..5_u32), 2..9),
+    ) {
+        let mut crew = seated(homes, &seats);
+        prop_assert!((0..10).any(|_| crew.yields() == 0));
+        prop_assert!(crew.state.moves_ahead().is_empty());
+    }
+}
