@@ -196,7 +196,7 @@ pub fn scan(bytes: &[u8], mut see: impl FnMut(Record<'_>, u64)) -> Result<Scan, 
         return match first_group_at_or_after(bytes, BLOCK, None) {
             Some(_) => Err(ScanError::Header),
             None => {
-                let torn = bytes.iter().any(|b| *b != 0);
+                let torn = !is_blank(bytes);
                 Ok(Scan { header: None, end: 0, next_group: 0, torn })
             }
         };
@@ -215,8 +215,13 @@ pub fn scan(bytes: &[u8], mut see: impl FnMut(Record<'_>, u64)) -> Result<Scan, 
     if first_group_at_or_after(bytes, end, Some((&header, next_group))).is_some() {
         return Err(ScanError::Middle(end as u64));
     }
-    let torn = bytes.get(end..).unwrap_or_default().iter().any(|b| *b != 0);
+    let torn = !is_blank(bytes.get(end..).unwrap_or_default());
     Ok(Scan { header: Some(header), end: end as u64, next_group, torn })
+}
+
+/// Whether nothing was written there. Mostly these are megabytes, so that blocks are compared and not bytes.
+fn is_blank(bytes: &[u8]) -> bool {
+    bytes.chunks(BLOCK).all(|block| [0; BLOCK].starts_with(block))
 }
 
 /// The header of a segment, if it is whole.

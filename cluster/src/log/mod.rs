@@ -240,13 +240,22 @@ impl Log {
             inside.take_while(|it| it.at.index <= last && it.at.index < inner.durable).copied().collect()
         };
         let mut entries = Vec::with_capacity(places.len());
-        for place in places {
-            let name = recover::segment_name(place.segment);
-            let payload = self.shared.disk.read(&name, place.offset, place.len as usize)?;
-            if payload.len() != place.len as usize {
-                return Err(io::ErrorKind::UnexpectedEof.into());
+        // Whoever reads stands still meanwhile, and the page cache has none of it: one read for all that lie together.
+        for together in places.chunk_by(|one, next| one.segment == next.segment && one.offset < next.offset) {
+            let (Some(first), Some(last)) = (together.first(), together.last()) else { continue };
+            let within = |place: &Place| {
+                let start = (place.offset - first.offset) as usize;
+                start..start + place.len as usize
+            };
+            let bytes = self.shared.disk.read(
+                &recover::segment_name(first.segment),
+                first.offset,
+                within(last).end,
+            )?;
+            for place in together {
+                entries
+                    .push((place.at, bytes.get(within(place)).ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()));
             }
-            entries.push((place.at, payload));
         }
         Ok(entries)
     }

@@ -1,10 +1,11 @@
 //! INVITEs that were decided: a retransmission finds its call, a merged copy is known as one (RFC 3261
 //! §8.2.2.2), on any node. Kept while the call lives and 64·T1 longer.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use call::{CallId, InviteKey, Limited, Outcome};
+use imbl::OrdMap;
 use machine::ClusterTime;
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +23,7 @@ pub(super) struct Decided {
 /// The INVITEs of live calls and of those that ended a moment ago.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Invites {
-    decided: BTreeMap<u128, Decided>,
+    decided: OrdMap<u128, Decided>,
     /// When the finished ones are forgotten, in that order.
     leaving: VecDeque<(ClusterTime, u128)>,
 }
@@ -69,8 +70,9 @@ impl Invites {
     }
 
     /// The finished ones, for a snapshot; those of live calls follow from their records.
-    pub(super) fn finished(&self) -> impl Iterator<Item = (ClusterTime, u128, &Decided)> {
-        self.leaving.iter().filter_map(|(at, dialog)| Some((*at, *dialog, self.decided.get(dialog)?)))
+    pub(super) fn into_finished(self) -> impl Iterator<Item = (ClusterTime, u128, Decided)> {
+        let Invites { decided, leaving } = self;
+        leaving.into_iter().filter_map(move |(at, dialog)| Some((at, dialog, decided.get(&dialog)?.clone())))
     }
 
     /// Takes a finished one from a snapshot.

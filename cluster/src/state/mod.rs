@@ -28,6 +28,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use call::{CallId, CallRecord, Cdr, Epoch, HomeId, Incarnation, InviteKey, NodeId};
+use imbl::OrdMap;
 use machine::ClusterTime;
 use trunk::settings::{Qop, Refresh, Trace};
 use trunk::{ApplyError, Kind, Name, Resource, Resources, Scope, Settings, Side};
@@ -93,7 +94,8 @@ const NEWER_KEYS: [NewerKey; 5] = [
     NewerKey { name: "trace", since: 5, is_set: |it| it.headers.kept.trace == Trace::Disk },
 ];
 
-/// Everything that a quorum holds.
+/// Everything that a quorum holds. What grows with the calls is in trees that copies share, so that the copy for a snapshot
+/// holds nobody up.
 #[derive(Clone, Debug, Default)]
 pub struct State {
     time: ClusterTime,
@@ -102,7 +104,7 @@ pub struct State {
     homes: BTreeMap<HomeId, Home>,
     /// Which node lived each incarnation; the last is the newest.
     incarnations: BTreeMap<Incarnation, NodeId>,
-    calls: BTreeMap<CallId, Arc<CallRecord>>,
+    calls: OrdMap<CallId, Arc<CallRecord>>,
     census: Census,
     slots: slots::Slots,
     windows: BTreeMap<Name, windows::Windows>,

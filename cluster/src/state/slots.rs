@@ -1,9 +1,10 @@
 //! Concurrency: a slot is an object keyed by scope, call and side. The count is the size of a set, so it can
 //! neither leak nor double nor go below zero.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use call::CallId;
+use imbl::OrdSet;
 use machine::museum::planted;
 use trunk::{Resources, Scope, Side, Slot};
 
@@ -12,7 +13,7 @@ use super::digest::Mixer;
 /// All slots that live calls hold.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Slots {
-    by_scope: BTreeMap<Scope, BTreeSet<(CallId, Side)>>,
+    by_scope: BTreeMap<Scope, OrdSet<(CallId, Side)>>,
     /// The sum of the digests of all slots.
     pub(super) digest: u64,
 }
@@ -46,11 +47,11 @@ impl Slots {
     /// Takes slots for a call.
     pub(super) fn take(&mut self, call: CallId, slots: &[Slot]) {
         for slot in slots {
-            let fresh = match self.by_scope.get_mut(&slot.scope) {
+            let before = match self.by_scope.get_mut(&slot.scope) {
                 Some(holders) => holders.insert((call, slot.side)),
                 None => self.by_scope.entry(slot.scope.clone()).or_default().insert((call, slot.side)),
             };
-            assert!(fresh, "{call} takes a slot that it holds");
+            assert!(before.is_none(), "{call} takes a slot that it holds");
             self.digest = self.digest.wrapping_add(digest(call, slot));
         }
     }
@@ -58,7 +59,10 @@ impl Slots {
     /// Gives a call's slots back.
     pub(super) fn release(&mut self, call: CallId, slots: &[Slot]) {
         for slot in slots {
-            let held = self.by_scope.get_mut(&slot.scope).is_some_and(|all| all.remove(&(call, slot.side)));
+            let held = self
+                .by_scope
+                .get_mut(&slot.scope)
+                .is_some_and(|all| all.remove(&(call, slot.side)).is_some());
             assert!(held, "{call} gives back a slot that it does not hold");
             if self.used(&slot.scope) == 0 {
                 self.by_scope.remove(&slot.scope);
@@ -69,11 +73,11 @@ impl Slots {
 
     /// How many slots of a scope are held.
     pub(super) fn used(&self, scope: &Scope) -> usize {
-        self.by_scope.get(scope).map_or(0, BTreeSet::len)
+        self.by_scope.get(scope).map_or(0, OrdSet::len)
     }
 
     /// Every scope of which slots are held, and who holds them.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&Scope, &BTreeSet<(CallId, Side)>)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Scope, &OrdSet<(CallId, Side)>)> {
         self.by_scope.iter()
     }
 }

@@ -120,8 +120,7 @@ impl State {
             bindings: self.bindings,
             proofs: self.proofs,
         };
-        let finished: Vec<_> =
-            self.invites.finished().map(|(at, dialog, it)| Section::Invite(at, dialog, it.clone())).collect();
+        let finished = self.invites.into_finished().map(|(at, dialog, it)| Section::Invite(at, dialog, it));
         let cdrs: Vec<_> = self.cdrs.iter().flat_map(|(n, cdr)| priced(n, cdr)).collect();
         let ways = Some(self.enrolments.ways()).filter(|ways| !ways.is_empty());
         let enrolments = Some(self.enrolments).filter(|enrolments| !enrolments.is_empty());
@@ -139,7 +138,7 @@ impl State {
             .chain(seats)
             .chain(sinks)
             .chain(routes.map(Section::Routes))
-            .chain(self.calls.into_values().flat_map(sections_of))
+            .chain(self.calls.into_iter().flat_map(|(_, record)| sections_of(record)))
             .chain(cdrs)
             .chain(finished)
             .chain(std::iter::once(Section::End));

@@ -682,3 +682,16 @@ proptest! {
         prop_assert_eq!((copy.digest(), copy.full_digest()), (crew.state.digest(), crew.state.full_digest()));
     }
 }
+
+/// A node stands still while it copies, and with a hundred thousand calls it would be held dead.
+#[test]
+fn the_copy_for_a_snapshot_touches_no_call_and_keeps_what_was() {
+    let mut crew = Crew::new(1);
+    let first = crew.call_on("n1");
+    let holders = |crew: &Crew| std::sync::Arc::strong_count(crew.state.call(first).unwrap());
+    let (before, copy) = (holders(&crew), crew.state.clone());
+    assert_eq!(holders(&crew), before);
+    crew.call_on("n1");
+    assert_eq!((copy.calls().len(), crew.state.calls().len()), (1, 2));
+    assert!(copy.is_consistent());
+}

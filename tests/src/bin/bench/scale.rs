@@ -146,7 +146,7 @@ fn most_calls(name: &str, cores: u32, threads: u32, seconds: f64) -> Result<f64,
 
 /// Nine nodes hold many calls, without media, while a dashboard looks on; then the leader is killed.
 fn held(options: &Options) -> Result<String, BenchError> {
-    const RATE: f64 = 1_350.0;
+    const RATE: f64 = 720.0;
     let mut subject = start_cluster(9, Vec::new())?;
     let (processes, calls) = (subject.processes(), options.held.next_multiple_of(9));
     let idle = system::memory_kib(&processes);
