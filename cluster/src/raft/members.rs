@@ -184,7 +184,7 @@ impl Raft {
         if heard.is_err() {
             if is_new {
                 let gone = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
-                self.raft.change_membership(gone, false).await.map_err(error)?;
+                self.raft.change_membership(gone, true).await.map_err(error)?;
             }
             return Err(ChangeError::Silent(node));
         }
@@ -218,6 +218,10 @@ impl Raft {
                     let voter = ChangeMembers::AddVoterIds(BTreeSet::from([node.0]));
                     self.raft.change_membership(voter, true).await.map_err(error)?;
                 }
+            }
+            // This would end that change, too, and whoever was only to lose its vote by it would be a member no more.
+            Change::Remove(_) if self.is_half_changed() => {
+                return Err(ChangeError::Busy);
             }
             Change::Remove(node) => {
                 let ids = BTreeSet::from([node.0]);

@@ -18,6 +18,8 @@ struct Member {
     presence: Presence,
     region: Option<Name>,
     zone: Option<Name>,
+    /// Whether it has only just come, and may not have said yet where it stands.
+    is_new: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,7 +65,7 @@ fn pick(members: &[Member], leader: u64, voters_stay: bool) -> Vec<&Member> {
         let rank = |it: &&Member| {
             (
                 it.presence == Presence::Gone,
-                voters_stay && !it.votes,
+                (voters_stay || it.is_new) && !it.votes,
                 neighbours(it, &chosen),
                 !it.votes,
                 it.id,
@@ -105,6 +107,7 @@ pub(super) fn wanted(
         presence: presence(now, state, it.node.0),
         region: state.node(it.node).and_then(|node| node.region.clone()),
         zone: state.node(it.node).and_then(|node| node.seat.zone.clone()),
+        is_new: state.node(it.node).is_none_or(|node| now.0 < node.since.0 + NEW_MS),
     };
     choose(&members.iter().map(member).collect::<Vec<_>>(), leader)
 }
@@ -113,6 +116,8 @@ pub(super) fn wanted(
 pub(super) const VOTERS_MAX: usize = 5;
 /// After so long a node's vote may go to another. Most restarts take less; after a longer one it learns until a vote is free.
 const GONE_MS: u64 = 10_000;
+/// For so long a node takes no vote from one that is there.
+const NEW_MS: u64 = 2_000;
 
 #[cfg(test)]
 mod tests {
@@ -121,7 +126,7 @@ mod tests {
     use super::*;
 
     fn member(id: u64, votes: bool, presence: Presence) -> Member {
-        Member { id, votes, presence, region: None, zone: None }
+        Member { id, votes, presence, region: None, zone: None, is_new: false }
     }
 
     fn in_region(id: u64, votes: bool, region: &str) -> Member {
@@ -173,6 +178,9 @@ mod tests {
             (1..).zip(["a", "a", "a", "b", "b", "c", "c"]).map(in_zone).collect()
         };
         assert_eq!(chosen(&with(&[1, 2, 3, 4, 5]), 3), Some(vec![1, 3, 4, 5, 6]));
+        let mut just_come = with(&[1, 2, 3, 4, 5]);
+        just_come[5..].iter_mut().for_each(|it| it.is_new = true);
+        assert_eq!(chosen(&just_come, 3), None);
         // And there it stays, whoever leads.
         for leader in [1, 3, 4, 5, 6] {
             assert_eq!(chosen(&with(&[1, 3, 4, 5, 6]), leader), None);

@@ -5,7 +5,8 @@ use cluster::{Command, DrainedUntil, Outcome, Seat, State};
 use proptest::prelude::*;
 
 use crate::homes::{Crew, floats};
-use crate::support::name;
+use crate::several::Nodes;
+use crate::support::{name, pause, virtually};
 
 fn seat(zone: &str, weight: u32) -> Seat {
     Seat { zone: Some(name(zone)), weight: weight.try_into().unwrap() }
@@ -70,6 +71,32 @@ fn a_seat_is_said_once_all_understand_it_and_outlives_restarts_and_snapshots() {
     let (_, again) = State::from_snapshot(&bytes).unwrap();
     assert_eq!((&again.node(NodeId(1)).unwrap().seat, again.digest()), (&own, crew.state.digest()));
     assert!(again.is_consistent() && !again.lacks_seat(NodeId(1), &own));
+}
+
+#[test]
+fn a_removal_while_a_vote_moves_takes_nobody_else_with_it() {
+    virtually(|| async {
+        let mut nodes = Nodes::found(1, 6).await;
+        pause(3_000).await;
+        let leader = nodes.leader().await;
+        let witness = nodes.node(if leader == 2 { 3 } else { 2 }).clone();
+        let without_vote =
+            || witness.status().members.into_iter().find(|it| !it.is_voter).map(|it| it.node.0);
+        nodes.node(without_vote().unwrap()).take_seat(&seat("elsewhere", 1));
+        // Halfway through the change all six vote, and there its leader dies.
+        for waited_ms in 0.. {
+            if without_vote().is_none() {
+                break;
+            }
+            assert!(waited_ms < 5_000, "no vote moves");
+            pause(1).await;
+        }
+        nodes.kill(leader);
+        assert_eq!(witness.remove(NodeId(leader)).await, Ok(()));
+        pause(1_000).await;
+        let members: Vec<u64> = witness.status().members.iter().map(|it| it.node.0).collect();
+        assert_eq!(members, (1..=6).filter(|id| *id != leader).collect::<Vec<_>>());
+    });
 }
 
 proptest! {
