@@ -469,6 +469,17 @@ impl Cluster {
         self.shared.health()
     }
 
+    /// The index of the last batch that was applied.
+    pub fn applied(&self) -> u64 {
+        self.shared.replica.applied()
+    }
+
+    /// The term in which this node leads, if it does.
+    pub fn leads(&self) -> Option<u64> {
+        let (leader, term) = self.shared.raft.leader();
+        (leader == Leader::Me).then_some(term)
+    }
+
     /// What the membership is doing.
     pub fn status(&self) -> Status {
         let (leader, term) = self.shared.raft.leader();

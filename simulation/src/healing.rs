@@ -51,7 +51,7 @@ fn of_node(node: &NodeHandle, nodes: &[NodeHandle], lingering: bool) -> Option<S
     if actors < live || (actors > live && !lingering) {
         return Some(format!("{live} calls live, {actors} actors do"));
     }
-    let digest = |node: &NodeHandle| (node.cluster().status().applied, node.cluster().read(State::digest));
+    let digest = |node: &NodeHandle| (node.cluster().applied(), node.cluster().read(State::digest));
     let others = nodes.iter().map(digest).collect::<BTreeSet<_>>();
     if others.len() > 1 {
         return Some("copies differ, or some lag".to_owned());

@@ -224,10 +224,10 @@ async fn play(plan: &Plan, lines: bool) -> Run {
 /// Applies the longest log once more: the log alone must make the state. Gives the branches that were taken.
 fn once_more(members: &Members, oracle: &Oracle, at: Instant) -> Vec<(String, u64)> {
     let alive = members.alive();
-    let Some(node) = alive.iter().max_by_key(|node| node.cluster().status().applied) else {
+    let Some(node) = alive.iter().max_by_key(|node| node.cluster().applied()) else {
         return Vec::new();
     };
-    let (id, applied) = (node.cluster().node(), node.cluster().status().applied);
+    let (id, applied) = (node.cluster().node(), node.cluster().applied());
     let Some(branches) = members.disk(id.0).and_then(|disk| Branches::of(disk, applied)) else {
         return Vec::new();
     };

@@ -231,7 +231,7 @@ impl<'a> Site<'a> {
     /// The nodes that a fault meets.
     fn victims(&mut self, fault: &Fault) -> Vec<u64> {
         let alive = self.members.alive();
-        let newest = alive.iter().max_by_key(|node| node.cluster().status().applied);
+        let newest = alive.iter().max_by_key(|node| node.cluster().applied());
         let one = match fault.who {
             Who::Node(node) => Some(node),
             Who::Leader => newest.and_then(|node| node.cluster().status().leader).map(|node| node.0),
@@ -510,7 +510,7 @@ impl<'a> Site<'a> {
             }
             (Kind::LeaderDeposed, &[node]) => {
                 self.cut_off(node, crate::Links::heal);
-                let leads = |it: &NodeHandle| it.cluster().node().0 != node && it.cluster().status().leads;
+                let leads = |it: &NodeHandle| it.cluster().node().0 != node && it.cluster().leads().is_some();
                 if self.members.alive().iter().any(leads) {
                     self.world.effects.count(fault.kind);
                 }
@@ -632,7 +632,7 @@ impl<'a> Site<'a> {
     /// How many calls the trunk carries now, as the newest copy says.
     fn used(&self) -> u32 {
         let alive = self.members.alive();
-        let newest = alive.iter().max_by_key(|node| node.cluster().status().applied);
+        let newest = alive.iter().max_by_key(|node| node.cluster().applied());
         newest.map_or(0, |node| node.cluster().read(|state| state.calls().len()) as u32)
     }
 

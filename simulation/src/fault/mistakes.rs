@@ -121,7 +121,7 @@ impl Site<'_> {
     /// Orders that a living node is removed, once the others miss the dead one.
     pub(super) fn order_wrongly(&mut self, dead: u64) {
         let mut alive = self.members.alive();
-        let newest = alive.iter().max_by_key(|node| node.cluster().status().applied);
+        let newest = alive.iter().max_by_key(|node| node.cluster().applied());
         let misses = |newest: &NodeHandle| {
             newest.cluster().read(|state| state.node(call::NodeId(dead)).is_none_or(|node| !node.alive))
         };
@@ -160,7 +160,7 @@ impl Site<'_> {
         let Some(wrong) = self.errand.as_mut().and_then(|errand| errand.wrong.take()) else { return };
         self.world.effects.count(Kind::WrongRemoved);
         let alive = self.members.alive();
-        let newest = alive.iter().max_by_key(|node| node.cluster().status().applied);
+        let newest = alive.iter().max_by_key(|node| node.cluster().applied());
         if !newest.is_some_and(|newest| is_gone(newest, call::NodeId(wrong))) {
             return self.resume(wrong);
         }

@@ -158,7 +158,7 @@ impl Site<'_> {
             count => Some(others.swap_remove(self.rng.below(count) as usize)),
         };
         let alive = self.members.alive();
-        let newest = alive.into_iter().max_by_key(|node| node.cluster().status().applied);
+        let newest = alive.into_iter().max_by_key(|node| node.cluster().applied());
         let (leaving, clock) = (self.members.handle(node).cloned(), self.world.clock.clone());
         self.works.push(Box::pin(async move {
             let granted = match &asked {

@@ -41,7 +41,7 @@ impl Invariant for Bound {
             return Some("the PBX could not register while nothing was wrong".to_owned());
         }
         for node in view.moved {
-            let applied = node.cluster().status().applied;
+            let applied = node.cluster().applied();
             if node.cluster().read(|state| self.has(state)) {
                 self.since = Some(self.since.map_or(applied, |since| since.min(applied)));
             } else if self.since.is_some_and(|since| applied > since) {

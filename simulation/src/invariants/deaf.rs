@@ -43,7 +43,7 @@ impl Invariant for NobodyIsDeaf {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let leads = |it: &&NodeHandle| it.is_ready() && it.cluster().status().leads;
+        let leads = |it: &&NodeHandle| it.cluster().leads().is_some() && it.is_ready();
         let leading = view.nodes.iter().find(leads).map(NodeHandle::cluster);
         let leader = leading.map(|cluster| cluster.node().0);
         // Who is no node of the cluster, any more or yet, has nothing to serve.

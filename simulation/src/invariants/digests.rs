@@ -27,7 +27,7 @@ impl Invariant for EqualDigests {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
             let cluster = node.cluster();
-            let index = cluster.status().applied;
+            let index = cluster.applied();
             // Before its first entry, a new life has what its last snapshot held.
             (index > 0)
                 .then(|| self.compare(cluster.node().0, index, cluster.read(cluster::State::digest)))?
@@ -43,7 +43,7 @@ impl Invariant for EqualDigests {
             .iter()
             .map(|node| {
                 let cluster = node.cluster();
-                (cluster.node().0, cluster.status().applied, cluster.read(cluster::State::full_digest))
+                (cluster.node().0, cluster.applied(), cluster.read(cluster::State::full_digest))
             })
             .collect();
         let mut at: BTreeMap<u64, (u64, u64)> = BTreeMap::new();

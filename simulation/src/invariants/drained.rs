@@ -45,9 +45,9 @@ impl Invariant for DrainedIsEmpty {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         let joined = |node: &u64| view.up.iter().all(|it| it == node || view.links.are_joined(*node, *it));
-        let newest = view.nodes.iter().max_by_key(|node| node.cluster().status().applied)?;
+        let newest = view.nodes.iter().max_by_key(|node| node.cluster().applied())?;
         let all = newest.cluster().status().members.len();
-        let behind = |node: &NodeHandle| node.cluster().status().applied < newest.cluster().status().applied;
+        let behind = |node: &NodeHandle| node.cluster().applied() < newest.cluster().applied();
         if !view.nodes.iter().any(behind) {
             self.equal = Some(view.at);
         }

@@ -36,7 +36,7 @@ impl Invariant for OnDisks {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let newest = view.moved.iter().max_by_key(|node| node.cluster().status().applied)?;
+        let newest = view.moved.iter().max_by_key(|node| node.cluster().applied())?;
         let status = newest.cluster().status();
         if !self.watches || status.applied <= self.newest {
             return None;

@@ -184,11 +184,10 @@ impl Invariant for NothingEarly {
         let sender = sent.nodes.iter().find(|handle| handle.cluster().node().0 == node)?;
         let known = sender.cluster().read(|state| known(state, number));
         // What a node passes on for another that has adopted the call stands on that one's copy.
-        let applied = sender.cluster().status().applied;
+        let applied = sender.cluster().applied();
         let stands = |handle: &NodeHandle| {
             let cluster = handle.cluster();
-            cluster.status().applied >= applied
-                && promise.stands(cluster.read(|state| self::known(state, number)))
+            cluster.applied() >= applied && promise.stands(cluster.read(|state| self::known(state, number)))
         };
         // A node's own address carries calls for help on that node's word, while there is no majority.
         let helps = self.variety.is_emergency(number) && node_at(sent.from.ip()).is_some();

@@ -111,7 +111,7 @@ impl Invariant for OnlyForward {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
-            let (id, index) = (node.cluster().node().0, node.cluster().status().applied);
+            let (id, index) = (node.cluster().node().0, node.cluster().applied());
             node.cluster().read(|state| self.moves(id, index, state))
         })
     }

@@ -29,9 +29,8 @@ impl Invariant for OneLeader {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
-            let status = node.cluster().status();
             let (id, life) = (node.cluster().node().0, node.cluster().booted().incarnation.0);
-            if status.leads { self.leads(id, life, status.term) } else { None }
+            self.leads(id, life, node.cluster().leads()?)
         })
     }
 }

@@ -54,7 +54,10 @@ impl Invariant for NoLongLease {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let newest = view.nodes.iter().max_by_key(|node| node.cluster().status().applied)?;
+        let newest = view.nodes.iter().max_by_key(|node| node.cluster().applied())?;
+        let leads =
+            |it: &&NodeHandle| it.cluster().leads().is_some() && view.up.contains(&it.cluster().node().0);
+        let leaders: Vec<&NodeHandle> = view.nodes.iter().filter(leads).collect();
         view.nodes.iter().find_map(|node| {
             let id = node.cluster().node();
             let left = node.cluster().lease_left().unwrap_or_default();
@@ -65,8 +68,8 @@ impl Invariant for NoLongLease {
                     beyond.as_millis()
                 ));
             }
-            let mut leaders = view.nodes.iter().filter(|it| view.up.contains(&it.cluster().node().0));
-            let (leader, more) = leaders.find_map(|leader| Some((leader, beyond(leader, node, left)?)))?;
+            let (leader, more) =
+                leaders.iter().find_map(|leader| Some((leader, beyond(leader, node, left)?)))?;
             let leader = leader.cluster().node();
             Some(format!(
                 "node {id} has a lease for {} µs more than node {leader} counts on",

@@ -18,6 +18,11 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
             continue;
         }
         let Some((end, from, until)) = stays(story, at) else { continue };
+        // A call for help that a node carried on its own word ends with that node, and nobody can tell its ends.
+        let began = story.caller.as_ref().map_or(from, |caller| caller.began);
+        if plan.variety.is_emergency(*number) && effects.any_took_none(began, began + TOLD) {
+            continue;
+        }
         // While nobody could hear or speak, the word was delayed: what was repeated meanwhile comes within T2.
         let amid = |fault: &crate::fault::Fault| fault.from <= until && from < fault.until + AFTER;
         if effects.any_took_none(from, until) || plan.faults.iter().any(amid) {

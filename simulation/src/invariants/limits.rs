@@ -99,7 +99,7 @@ impl Invariant for Limits {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
             let cluster = node.cluster();
-            let applied = cluster.status().applied;
+            let applied = cluster.applied();
             cluster.read(|state| self.look_at(cluster.node().0, applied, state))
         })
     }

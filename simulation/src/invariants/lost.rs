@@ -38,13 +38,15 @@ impl Invariant for NothingLost {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let applied = view.nodes.iter().map(|node| node.cluster().status().applied).max();
+        let applied = view.nodes.iter().map(|node| node.cluster().applied()).max();
         self.applied = self.applied.max(applied.unwrap_or_default());
-        view.nodes.iter().filter(|node| node.is_ready()).find_map(|node| {
-            let (own, status) = (node.cluster().node(), node.cluster().status());
-            let last = status.members.iter().find(|member| member.node == own)?.matched?;
-            if status.leads { self.leads(view.at, own.0, last) } else { None }
-        })
+        view.nodes.iter().filter(|node| node.cluster().leads().is_some() && node.is_ready()).find_map(
+            |node| {
+                let (own, status) = (node.cluster().node(), node.cluster().status());
+                let last = status.members.iter().find(|member| member.node == own)?.matched?;
+                self.leads(view.at, own.0, last)
+            },
+        )
     }
 }
 

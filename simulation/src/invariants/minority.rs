@@ -70,7 +70,7 @@ impl Invariant for MuteMinority {
         }
         self.voters.retain(|node, _| view.nodes.iter().any(|it| it.cluster().node().0 == *node));
         self.since.retain(|node, _| view.up.contains(node));
-        let furthest = view.nodes.iter().max_by_key(|node| node.cluster().status().applied);
+        let furthest = view.nodes.iter().max_by_key(|node| node.cluster().applied());
         let newest = furthest.and_then(|node| self.voters.get(&node.cluster().node().0)).cloned();
         let newest = newest.as_ref();
         let mut quorum = false;
@@ -78,11 +78,14 @@ impl Invariant for MuteMinority {
             let hears = |it: &u64| *it == node || view.links.are_joined(node, *it);
             view.up.iter().copied().filter(hears).collect()
         };
-        for node in view.up {
+        let heard: Vec<(u64, BTreeSet<u64>)> = view.up.iter().map(|node| (*node, heard(*node))).collect();
+        let may_lead = heard.iter().filter(|(_, heard)| self.hears_majority(heard));
+        let may_lead: BTreeSet<u64> = may_lead.map(|(node, _)| *node).collect();
+        for (node, heard) in &heard {
             // Whoever leads must hear a majority; a follower need not hear anybody else. While the members change, some
             // know of it and some do not: a majority of either will do.
-            let led = heard(*node).into_iter().any(|leader| self.hears_majority(&heard(leader)));
-            quorum |= newest.is_none_or(|it| it.intersection(&heard(*node)).count() * 2 > it.len());
+            let led = !heard.is_disjoint(&may_lead);
+            quorum |= newest.is_none_or(|it| it.intersection(heard).count() * 2 > it.len());
             self.is_cut_off(view.at, *node, !led);
         }
         if !quorum {

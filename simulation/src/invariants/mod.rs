@@ -226,7 +226,7 @@ impl Watch {
         self.seen.retain(|id, _| nodes.iter().any(|node| node.cluster().node().0 == *id));
         let seen = &mut self.seen;
         let moved = nodes.iter().filter(|node| {
-            let applied = node.cluster().status().applied;
+            let applied = node.cluster().applied();
             seen.insert(node.cluster().node().0, applied) != Some(applied)
         });
         moved.cloned().collect()

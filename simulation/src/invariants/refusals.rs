@@ -54,7 +54,7 @@ struct Progress {
 impl Progress {
     fn of(node: &NodeHandle) -> Progress {
         let (cdrs, resources) = node.cluster().read(|state| (state.cdrs_made(), state.resources().version));
-        Progress { applied: node.cluster().status().applied, cdrs, resources }
+        Progress { applied: node.cluster().applied(), cdrs, resources }
     }
 
     /// Whether it hides what was true on the way from `before`: a copy caught up, several calls ended, or a limit was

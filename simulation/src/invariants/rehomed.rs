@@ -186,7 +186,7 @@ impl Invariant for Rehomed {
             return None;
         }
         // Copies that lag would show calls in the homes that they had.
-        let applied = |node: &&NodeHandle| node.cluster().status().applied;
+        let applied = |node: &&NodeHandle| node.cluster().applied();
         let newest = view.moved.iter().max_by_key(applied).filter(|node| applied(node) > self.newest)?;
         self.newest = applied(&newest);
         newest.cluster().read(|state| {
