@@ -120,12 +120,16 @@ impl Followers {
 
     /// This node has applied a batch: whoever waits for that is to hear of it at once.
     pub(super) fn call(&self, batch: &Batch) {
-        let known = self.lock();
         if batch.commands.iter().any(|command| command.concerns_all()) {
-            known.followers.values().for_each(|it| it.bell.ring());
-        } else if let Some(follower) = known.followers.get(&batch.node.0) {
+            self.call_all();
+        } else if let Some(follower) = self.lock().followers.get(&batch.node.0) {
             follower.bell.ring();
         }
+    }
+
+    /// This node has applied something that concerns every node.
+    pub(super) fn call_all(&self) {
+        self.lock().followers.values().for_each(|it| it.bell.ring());
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {

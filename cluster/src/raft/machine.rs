@@ -116,6 +116,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
             if let EntryPayload::Normal(batch) = &entry.payload {
                 self.replica.apply(at.index, at.leader_id.term, &batch.0);
                 self.exchange.followers.call(&batch.0.batch);
+            } else {
+                self.exchange.followers.call_all();
             }
             self.place(|place| {
                 place.label.last = Some(at);

@@ -196,7 +196,7 @@ impl Raft {
     async fn change_here(&self, change: Change) -> Result<(), ChangeError> {
         let members = self.members();
         let known = |node| members.iter().find(|member| member.node == node);
-        let voters = members.iter().filter(|member| member.is_voter).count();
+
         match change {
             Change::Join(node, at) => {
                 let place = Place { at: Some(at) };
@@ -214,7 +214,8 @@ impl Raft {
                 }
                 self.raft.add_learner(node.0, place, false).await.map_err(error)?;
                 self.await_learner(node, known(node).is_none()).await?;
-                if voters < VOTERS_MAX {
+                // A vote that was free may have gone to another while it learnt.
+                if self.members().iter().filter(|member| member.is_voter).count() < VOTERS_MAX {
                     let voter = ChangeMembers::AddVoterIds(BTreeSet::from([node.0]));
                     self.raft.change_membership(voter, true).await.map_err(error)?;
                 }

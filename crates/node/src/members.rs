@@ -165,10 +165,15 @@ impl NodeHandle {
         }
         // Who leads knows whether it is a member; what this node knows may be old.
         match self.within(JOIN_MAX, self.cluster().remove(node)).await.ok_or(MemberError::NoQuorum)? {
-            Err(ChangeError::Unknown(_)) if known.is_none() => Err(MemberError::Unknown(node)),
-            Err(ChangeError::Unknown(_)) => Ok(()),
-            removed => Ok(removed?),
+            Err(ChangeError::Unknown(_)) if known.is_none() => return Err(MemberError::Unknown(node)),
+            Err(ChangeError::Unknown(_)) => {}
+            removed => removed?,
         }
+        if node != self.cluster().node() {
+            // Whoever asks here next is not to find it. It is removed, however this goes.
+            let _ = self.order(Command::Tick).await;
+        }
+        Ok(())
     }
 
     /// A voter that is down, if without `node` too few would be left that are not.

@@ -13,9 +13,10 @@ pub struct OnDisks {
     newest: u64,
 }
 
-/// Whether an entry can be on the disks of a majority: some are known to have it not, of the rest nobody knows.
-const fn may_be_on_disks(voters: usize, without: usize) -> bool {
-    voters.saturating_sub(without) * 2 > voters
+/// Whether an entry can be on the disks of a majority: some are known to have it not, of the rest nobody knows. More than
+/// five vote only while votes move, and then three are a majority of those before or of those after.
+fn may_be_on_disks(voters: usize, without: usize) -> bool {
+    voters.saturating_sub(without) * 2 > voters.min(5)
 }
 
 impl OnDisks {
