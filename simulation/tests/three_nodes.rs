@@ -15,7 +15,7 @@ const MISTAKES: [&str; 5] = ["disk-wiped", "id-reused", "wrong-removed", "copy-r
 /// A fault that meets nothing proves nothing: each kind must have taken effect, on some of the seeds.
 #[test]
 fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
-    let (said, good) = sim(&["coverage", "--seeds", "1..101", "--jobs", "2"]);
+    let (said, good) = sim(&["coverage", "--seeds", "1..101", "--jobs", "4"]);
     assert!(good, "{said}");
     let (catalogue, _) = sim(&["faults"]);
     let kinds = catalogue.lines().filter_map(|line| line.split(' ').next());
@@ -25,6 +25,14 @@ fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
         let effects: u64 =
             row.split_whitespace().nth(1).and_then(|count| count.parse().ok()).expect("a count");
         assert!(effects > 0, "{kind} met nothing");
+    }
+}
+
+#[test]
+fn more_nodes_than_vote_break_no_invariant() {
+    for (nodes, seeds) in [("9", "1..7"), ("15", "7..9")] {
+        let (said, good) = sim(&["sweep", "--nodes", nodes, "--seeds", seeds, "--jobs", "2"]);
+        assert!(good, "{said}");
     }
 }
 

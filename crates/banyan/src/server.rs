@@ -37,7 +37,7 @@ const GOODBYE: Duration = Duration::from_millis(500);
 /// Fewer connections than this serve nobody.
 const CONNECTIONS_MIN: usize = 256;
 /// The main thread keeps no more than so many threads of calls busy.
-const CALL_THREADS_MAX: usize = 16;
+const CALL_THREADS_MAX: usize = 8;
 /// More relay threads than this have never paid.
 const RELAY_THREADS_MAX: usize = 8;
 

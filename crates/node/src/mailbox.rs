@@ -116,7 +116,7 @@ mod tests {
         let other = CallThread::start(1, clock.clone()).expect("a thread");
         let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
         let mailbox = Mailbox::new(clock.clone());
-        let take = move |piece: usize| drop(tell.send((piece, std::thread::current().id())));
+        let take = move |piece: usize| _ = tell.send((piece, std::thread::current().id()));
         mailbox.open(&TokioSpawn::new(clock), &*other.spawn(), take);
         for length in 1..=3 * BURST {
             (0..length).for_each(|piece| mailbox.post(piece));
