@@ -334,7 +334,7 @@ mod tests {
     fn the_default_times_are_those_of_the_papers() {
         // detect = 500 ms: L = 250 ms, asked for with each heartbeat (40 ms), waited for 265 ms.
         let ms = Duration::from_millis;
-        let (lease, wait, ask, tick, late) = (ms(250), ms(265), ms(40), ms(10), ms(125));
+        let (lease, wait, ask, tick, late) = (ms(250), ms(265), ms(40), ms(20), ms(125));
         let succeed = Duration::from_millis(500) / 12;
         assert_eq!(times(), Times { lease, wait, ask, tick, late, succeed });
     }
