@@ -220,8 +220,10 @@ impl Raft {
                     self.raft.change_membership(voter, true).await.map_err(error)?;
                 }
             }
-            // This would end that change, too, and whoever was only to lose its vote by it would be a member no more.
+            // A removal would end that change, too, and whoever was only to lose its vote by it would be a member no more. It is
+            // ended here first, since a leader that is being removed itself may have no upkeep that does.
             Change::Remove(_) if self.is_half_changed() => {
+                self.end_change().await;
                 return Err(ChangeError::Busy);
             }
             Change::Remove(node) => {

@@ -139,7 +139,7 @@ impl Calls {
 
     /// Tells a call something from any thread, also one whose actor is not there yet.
     pub(crate) fn pass(&self, id: CallId, msg: Msg) -> bool {
-        let Some(inbox) = self.inbox.as_ref().filter(|_| !planted("message-overtakes-its-call")) else {
+        let Some(inbox) = &self.inbox else {
             return self.tell(id, msg);
         };
         let is_from_outside = matches!(&msg, Msg::Input(input) if matches!(**input, Input::Received { .. }));

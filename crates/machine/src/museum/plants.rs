@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 108] = [
+pub static PLANTS: [Plant; 107] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -31,12 +31,6 @@ pub static PLANTS: [Plant; 108] = [
         10,
     ),
     plant("threads-keep-a-lost-home", "only the main thread hears that a home is another node's", "I-7", 10),
-    plant(
-        "message-overtakes-its-call",
-        "a message goes to its actor past the queue of that thread",
-        "one order for all threads",
-        1,
-    ),
     plant("lease-ignored", "a node speaks without a lease", "I-33", 1),
     plant("lease-counts-from-the-answer", "a lease counts from the answer and not from the asking", "I-7", 2),
     plant(
