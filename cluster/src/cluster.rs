@@ -22,7 +22,7 @@ use crate::dispatch::{Dispatch, FrameSink};
 use crate::lease_service::{LeaseService, Standing};
 use crate::log::{Log, LogHealth, SyncSample};
 use crate::marks::Mark;
-use crate::outbox::Outbox;
+
 use crate::projection::{Projection, ProjectionError};
 use crate::proposer::{Backlog, Pace, Proposer, Urgency};
 use crate::raft::{
@@ -31,9 +31,9 @@ use crate::raft::{
 };
 use crate::removal::{self, Removal};
 use crate::replica::{Applied, Replica};
-use crate::rounds::Rounds;
+
+use crate::shard::{Audience, MainGroup, ShardId, Shards};
 use crate::state::{APPLY_VERSION, State};
-use crate::time::LeaderTime;
 
 /// How a node takes part.
 #[derive(Clone, Debug)]
@@ -57,6 +57,8 @@ pub struct Config {
     pub waiting: Waiting,
     /// After how long a silent node counts as dead. Heartbeats, elections and leases derive from it.
     pub detect: Duration,
+    /// Of how many nodes the shard is to be that keeps its calls; 0: the main group keeps them.
+    pub shard_size: u8,
     /// When batches are sent.
     pub pace: Pace,
     /// How long a log segment is made in advance.
@@ -83,6 +85,7 @@ impl Config {
             joins: false,
             waiting: Waiting::default(),
             detect: Duration::from_millis(500),
+            shard_size: 0,
             pace: Pace::default(),
             segment_len: 16 << 20,
             snapshot_every: 128 << 20,
@@ -203,6 +206,7 @@ struct Shared {
     replica: Arc<Replica>,
     proposer: Proposer,
     projection: Arc<Projection>,
+    shards: Arc<Shards>,
     leases: Arc<LeaseService>,
     tasks: Mutex<Vec<Box<dyn Task>>>,
     snapshot_every: u64,
@@ -232,36 +236,37 @@ impl Cluster {
         sink: Box<dyn Applied>,
         frames: Arc<dyn FrameSink>,
     ) -> Result<Cluster, OpenError> {
-        let (mut chance, time) = (chance(&seams), Arc::new(LeaderTime::new(seams.clock.clone())));
+        let (mut chance, audience) = (chance(&seams), Audience::new(sink));
         let Recalled { log, place, proposer, projection, replica } =
-            recall(&config, &seams, sink, &mut chance).await?;
+            recall(&config, &seams, Box::new(audience.clone()), &mut chance).await?;
         let (nonce, waiting) = (chance.next_u64(), config.waiting.clone());
         // Nobody else looks after a full disk yet, and what waits for it would wait for ever.
         let _retries = Retries::begin(&log, &seams);
-        let raft = Raft::start(Beginning {
-            node: config.node,
-            peers: config.peers.clone(),
-            waiting: config.waiting,
-            detect: config.detect,
+        let (node, shard, detect, replicated) = (config.node, ShardId::MAIN, config.detect, replica.clone());
+        let begin = Beginning {
+            node,
+            shard,
+            detect,
             log: log.clone(),
             seams: seams.clone(),
             chance,
-            replica: replica.clone(),
+            replicated,
             place,
-        })
-        .await?;
-        let outbox = Outbox {
-            proposer: proposer.clone(),
-            raft: raft.clone(),
-            replica: replica.clone(),
-            rounds: Rounds::new(),
-            time,
-            seams: seams.clone(),
         };
-        let leases = LeaseService::new(config.node, config.detect, &outbox);
-        let tasks = begin(outbox, &leases, frames);
+        let raft = Raft::start(begin, replica.clone(), &config.peers, waiting.clone()).await?;
+        let main = MainGroup {
+            config: config.clone(),
+            seams: seams.clone(),
+            group: raft.group.clone(),
+            replica: replica.clone(),
+            proposer: proposer.clone(),
+            audience,
+        };
+        let dispatch = Dispatch::open(main, raft.clone(), frames).await;
+        let (leases, shards) = (dispatch.leases.clone(), dispatch.shards.clone());
+        let tasks = dispatch.begin();
         seams.spawn.spawn("newcomer", Box::pin(raft.clone().find_its_place(config.peers, config.joins)));
-        let Config { node, name, homes, floating, region, supports, .. } = config;
+        let Config { name, homes, floating, region, supports, .. } = config;
         let asked = proposer.ask(Command::Boot(Boot { nonce, name, homes, floating, region, supports }));
         let failed = removal::start_failed(node, &raft, &log, waiting.clone(), &seams);
         let removed = || waiting.say(removal::own(node, &raft, &seams).to_string());
@@ -269,7 +274,7 @@ impl Cluster {
             Ok(booted) => booted,
             Err(why) => {
                 tasks.iter().for_each(|task| task.abort());
-                raft.stop().await;
+                futures::join!(raft.group.stop(), shards.stop());
                 return Err(why);
             }
         };
@@ -283,6 +288,7 @@ impl Cluster {
             replica,
             proposer,
             projection,
+            shards,
             leases,
             tasks: Mutex::new(tasks),
             snapshot_every: config.snapshot_every,
@@ -315,7 +321,12 @@ impl Cluster {
         &self.shared.booted
     }
 
-    /// Where this node proposes.
+    /// Where the calls of this node are recorded.
+    pub fn shards(&self) -> &Shards {
+        &self.shared.shards
+    }
+
+    /// Where this node proposes to the main group.
     pub fn proposer(&self) -> &Proposer {
         &self.shared.proposer
     }
@@ -438,7 +449,7 @@ impl Cluster {
         let (clock, spawn) = (&self.shared.seams.clock, &self.shared.seams.spawn);
         let deadline = clock.now() + CHANGE_MAX;
         loop {
-            let result = match self.shared.raft.leader().0 {
+            let result = match self.shared.raft.group.leader().0 {
                 Leader::Me => self.shared.raft.change(change).await,
                 Leader::Other(leader) => self.shared.raft.change_at(leader, change).await,
                 Leader::Unknown => Err(ChangeError::NoLeader),
@@ -476,13 +487,13 @@ impl Cluster {
 
     /// The term in which this node leads, if it does.
     pub fn leads(&self) -> Option<u64> {
-        let (leader, term) = self.shared.raft.leader();
+        let (leader, term) = self.shared.raft.group.leader();
         (leader == Leader::Me).then_some(term)
     }
 
     /// What the membership is doing.
     pub fn status(&self) -> Status {
-        let (leader, term) = self.shared.raft.leader();
+        let (leader, term) = self.shared.raft.group.leader();
         Status {
             health: self.health(),
             leads: leader == Leader::Me,
@@ -494,7 +505,7 @@ impl Cluster {
             term,
             members: self.shared.raft.members(),
             applied: self.shared.replica.applied(),
-            backlog: self.shared.proposer.backlog(),
+            backlog: self.shared.shards.backlog(),
             syncs: self.shared.log.syncs().sample(),
             commits: self.shared.proposer.commits(),
             cdrs_waiting: self.read(|state| state.cdrs().len()),
@@ -520,11 +531,12 @@ impl Cluster {
     async fn end(&self) {
         let deadline = self.shared.seams.clock.now() + CLOSE_MAX;
         while self.shared.seams.clock.now() < deadline {
+            self.shared.shards.carry_all();
             self.shared.projection.flush();
             let made = self.read(State::cdrs_made);
             // Nothing more is committed where not even a farewell was.
             let is_settled = self.shared.course.unheard.load(Ordering::Relaxed)
-                || self.shared.proposer.backlog().commands == 0;
+                || self.shared.shards.backlog().commands == 0;
             if is_settled && self.shared.projection.durable() >= made {
                 break;
             }
@@ -535,7 +547,8 @@ impl Cluster {
         // What waits for room on a full disk is answered by nobody any more: the process ends without it, as it
         // would by a crash.
         let end = self.shared.seams.spawn.sleep_until(self.shared.seams.clock.now() + CLOSE_MAX);
-        futures::future::select(pin!(self.shared.raft.stop()), end).await;
+        let stop = futures::future::join(self.shared.raft.group.stop(), self.shared.shards.stop());
+        futures::future::select(pin!(stop), end).await;
     }
 }
 
@@ -573,7 +586,10 @@ impl Shared {
         let (spawn, weak) = (&self.seams.spawn, || Arc::downgrade(self));
         let upkeep = spawn.spawn("upkeep", Box::pin(keep_up(weak(), self.seams.clone())));
         let pulse = spawn.spawn("pulse", Box::pin(feel(weak(), self.seams.clone())));
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([upkeep, pulse]);
+        let shards =
+            self.raft.group.clone().vital("shards", self.shards.clone().run(self.booted.incarnation));
+        let shards = spawn.spawn("shards", Box::pin(shards));
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([upkeep, pulse, shards]);
     }
 
     /// A dead node of the state that is no member: its process began anew while it was being removed, where commands of
@@ -588,7 +604,7 @@ impl Shared {
 
     /// What only a leader does now and then.
     fn lead(&self) {
-        if self.raft.leader().0 != Leader::Me || self.proposer.backlog().commands > 0 {
+        if self.raft.group.leader().0 != Leader::Me || self.proposer.backlog().commands > 0 {
             return;
         }
         if let Some(version) = self.replica.read(State::version_to_raise) {
@@ -639,7 +655,7 @@ async fn recall(
     let log = Log::open(disk.clone(), clock.clone(), config.segment_len, chance.next_u64())
         .await
         .map_err(RaftError::Log)?;
-    let (state, place) = find_snapshot(&*disk)?.split();
+    let (state, place) = find_snapshot(&*disk, State::from_snapshot)?;
     let projection = Projection::open(disk, config.cdr_file_len).await?;
     let proposer = Proposer::new(clock.clone(), config.pace, config.node);
     let (told, cdrs) = (proposer.clone(), projection.clone());
@@ -673,23 +689,6 @@ fn why_not(node: NodeId, refused: Option<Outcome>) -> OpenError {
     }
 }
 
-/// Starts what a node does all the time.
-fn begin(outbox: Outbox, leases: &Arc<LeaseService>, frames: Arc<dyn FrameSink>) -> Vec<Box<dyn Task>> {
-    let spawn = outbox.seams.spawn.clone();
-    let raft = outbox.raft.clone();
-    let begin = |name, task| spawn.spawn(name, Box::pin(raft.clone().vital(name, task)));
-    let rounds = outbox.rounds.clone().run(raft.clone(), outbox.seams.clone());
-    let mut tasks = vec![begin("proposer", Box::pin(outbox.clone().run()) as BoxFuture<'static, ()>)];
-    tasks.push(begin("rounds", Box::pin(rounds)));
-    if let Some(links) = outbox.seams.frames.clone() {
-        let dispatch = Dispatch::new(links, outbox.clone(), leases.clone(), frames);
-        tasks.push(begin("links", Box::pin(dispatch.run())));
-        tasks.push(begin("leases", Box::pin(leases.clone().run())));
-    }
-    tasks.push(begin("leader", Box::pin(outbox.follow())));
-    tasks
-}
-
 /// Tries a full disk again for as long as it is kept.
 struct Retries(Box<dyn Task>);
 
@@ -717,9 +716,10 @@ async fn feel(shared: std::sync::Weak<Shared>, seams: Seams) {
     loop {
         seams.spawn.sleep_until(seams.clock.now().next_beat(PULSE)).await;
         let Some(shared) = shared.upgrade() else { return };
-        if let Some(stopped) = shared.raft.stopped() {
+        if let Some(why) = shared.raft.stopped().map(|it| it.to_string()).or_else(|| shared.shards.failure())
+        {
             let mut failed = shared.failed.lock().unwrap_or_else(PoisonError::into_inner);
-            failed.get_or_insert_with(|| stopped.to_string());
+            failed.get_or_insert(why);
         }
         if matches!(shared.health(), Health::Failed(_)) {
             shared.failing.notify_waiters();
@@ -733,7 +733,7 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
     loop {
         seams.spawn.sleep_until(seams.clock.now() + UPKEEP).await;
         let Some(shared) = shared.upgrade() else { return };
-        let half = shared.raft.leader().0 == Leader::Me && shared.raft.is_half_changed();
+        let half = shared.raft.group.leader().0 == Leader::Me && shared.raft.is_half_changed();
         if half && was_half {
             shared.raft.end_change().await;
         }
@@ -764,7 +764,7 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
         if written.saturating_sub(shared.course.snapshot_at.load(Ordering::Relaxed)) >= shared.snapshot_every
         {
             shared.course.snapshot_at.store(written, Ordering::Relaxed);
-            if let Err(error) = shared.raft.snapshot().await {
+            if let Err(error) = shared.raft.group.snapshot().await {
                 tracing::warn!(%error, "no snapshot is made");
             }
         }

@@ -19,6 +19,7 @@ use crate::certificate::CertificateNote;
 use crate::enrolment::Enrol;
 use crate::health::Turned;
 use crate::registration::{Register, Registered};
+use crate::shard::{Order, Parcel, ShardCommand};
 use crate::sink::SinkReport;
 use crate::state::{APPLY_VERSION, Restore};
 
@@ -31,7 +32,7 @@ pub struct Batch {
     pub incarnation: Incarnation,
     /// Rises by one with each batch of an incarnation, from 1.
     pub seq: u64,
-    /// Which part of the state it is for; 0, as yet.
+    /// Which shard it is for; 0: the main group.
     pub shard: u32,
     /// What to do.
     pub commands: Vec<Command>,
@@ -129,9 +130,22 @@ pub enum Command {
     Certificate(Box<CertificateNote>),
     /// Where the proposer stands, and how large it is. Since version 9.
     Seat(Seat),
+    /// What the main group is told of shards. Since version 10.
+    Shard(Box<ShardCommand>),
+    /// What a shard is told by the main group. Since version 10.
+    Orders(Box<Parcel<Order>>),
 }
 
 impl Command {
+    /// How many things it holds, none larger than a call's INVITE.
+    pub(crate) fn weight(&self) -> usize {
+        match self {
+            Command::PutResources(set) => set.len().max(1),
+            Command::Shard(command) => command.weight(),
+            _ => 1,
+        }
+    }
+
     /// Whether every node has to know of it soon: who holds what, what is configured, who may do what.
     pub(crate) fn concerns_all(&self) -> bool {
         match self {
@@ -158,6 +172,8 @@ impl Command {
             | Command::Enrol(_)
             | Command::Health(_)
             | Command::Sink(_)
+            | Command::Shard(_)
+            | Command::Orders(_)
             | Command::Balance(_) => false,
         }
     }
@@ -269,6 +285,10 @@ pub enum Outcome {
     Done,
     /// A command about nodes, homes or the version was refused; nothing changed.
     Refused(Refused),
+    /// A shard can't decide a call's command; nothing changed. The main group can.
+    Elsewhere,
+    /// The room that a call needs is lent to shards, and is being recalled; nothing else changed.
+    Lent,
 }
 
 /// Why a command about nodes, homes or the version was refused.

@@ -5,11 +5,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use call::NodeId;
-use env::{Frames, LinkEvent, Purpose};
+use env::{Frames, LinkEvent, Purpose, Task};
 
 use crate::lease_service::LeaseService;
 use crate::outbox::Outbox;
-use crate::raft::{Leader, PendingAnswers, Received};
+use crate::raft::{Leader, PendingAnswers, Raft, Received, of_shard};
+use crate::replica::Replica;
+use crate::rounds::Rounds;
+use crate::shard::{MainGroup, Shards};
+use crate::time::LeaderTime;
 
 /// Hears what other nodes sent for the layers above. Called on the node's thread; it passes on and does not
 /// wait.
@@ -30,67 +34,79 @@ impl FrameSink for () {
 
 /// Reads the links of one node.
 pub(crate) struct Dispatch {
-    frames: Arc<dyn Frames>,
     outbox: Outbox,
-    leases: Arc<LeaseService>,
-    answers: PendingAnswers,
+    raft: Raft,
+    replica: Arc<Replica>,
+    pub(crate) leases: Arc<LeaseService>,
+    pub(crate) shards: Arc<Shards>,
     sink: Arc<dyn FrameSink>,
-    events: Vec<LinkEvent>,
 }
 
 impl Dispatch {
-    pub(crate) fn new(
-        frames: Arc<dyn Frames>,
-        outbox: Outbox,
-        leases: Arc<LeaseService>,
-        sink: Arc<dyn FrameSink>,
-    ) -> Dispatch {
-        let answers = outbox.raft.answers();
-        Dispatch { frames, outbox, leases, answers, sink, events: Vec::new() }
+    /// Makes the parts that frames are for.
+    pub(crate) async fn open(main: MainGroup, raft: Raft, sink: Arc<dyn FrameSink>) -> Dispatch {
+        let (time, copy) = (LeaderTime::new(main.seams.clock.clone()), main.replica.clone());
+        let (replica, node, detect) = (main.replica.clone(), main.config.node, main.config.detect);
+        let outbox = Outbox {
+            proposer: main.proposer.clone(),
+            group: main.group.clone(),
+            rounds: Rounds::new(),
+            time: Arc::new(move |term| time.stamp(term, copy.heard())),
+            seams: main.seams.clone(),
+        };
+        let shards = Shards::open(main).await;
+        let leases = LeaseService::new(node, detect, &outbox, raft.clone(), replica.clone());
+        Dispatch { outbox, raft, replica, leases, shards, sink }
+    }
+
+    /// Starts what a node does all the time.
+    pub(crate) fn begin(self) -> Vec<Box<dyn Task>> {
+        let (outbox, leases) = (self.outbox.clone(), self.leases.clone());
+        let link = link_members(self.raft.clone(), outbox.seams.frames.clone());
+        let mut tasks = outbox.begin();
+        if let Some(frames) = outbox.seams.frames.clone() {
+            tasks.push(outbox.spawn("links", self.run(frames)));
+            tasks.push(outbox.spawn("leases", leases.run()));
+        }
+        tasks.push(outbox.spawn("leader", outbox.clone().follow(link)));
+        tasks
     }
 
     /// Reads for as long as it is polled.
-    pub(crate) async fn run(mut self) {
-        let raft = self.outbox.raft.clone();
-        raft.scope(poll_fn(|cx| self.poll(cx))).await;
+    async fn run(self, frames: Arc<dyn Frames>) {
+        let (mut answers, mut events) = (self.raft.group.answers(), Vec::new());
+        let read = poll_fn(|cx| {
+            let has_more = (0..ROUNDS).all(|_| {
+                let has_come = frames.poll_events(cx, &mut events).is_ready();
+                events.drain(..).for_each(|event| self.take(&mut answers, event, cx));
+                has_come
+            });
+            answers.poll(cx);
+            if has_more {
+                // Others want to run too.
+                cx.waker().wake_by_ref();
+            }
+            Poll::<()>::Pending
+        });
+        self.raft.group.scope(read).await;
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let mut events = std::mem::take(&mut self.events);
-        for _ in 0..ROUNDS {
-            if self.frames.poll_events(cx, &mut events).is_pending() {
-                self.events = events;
-                self.answers.poll(cx);
-                return Poll::Pending;
-            }
-            for event in events.drain(..) {
-                self.take(event, cx);
-            }
-        }
-        self.events = events;
-        self.answers.poll(cx);
-        // There is more, but others want to run too.
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    }
-
-    fn take(&mut self, event: LinkEvent, cx: &mut Context<'_>) {
+    fn take(&self, answers: &mut PendingAnswers, event: LinkEvent, cx: &mut Context<'_>) {
         if let LinkEvent::Frame { from, .. } = &event
-            && !self.outbox.raft.has_lost_its_disk(NodeId(*from))
+            && !self.raft.has_lost_its_disk(NodeId(*from))
         {
             self.leases.heard(NodeId(*from));
         }
         match event {
             LinkEvent::Up(node) => {
                 tracing::debug!(node, "linked");
-                // What was sent to the leader while there was no link is lost.
-                if self.outbox.raft.leader().0 == Leader::Other(NodeId(node)) {
-                    self.outbox.proposer.retry(self.outbox.seams.clock.now());
-                }
+                self.outbox.linked(NodeId(node));
+                self.shards.members().iter().for_each(|it| it.outbox.linked(NodeId(node)));
             }
             LinkEvent::Down(node) => {
                 tracing::info!(node, "the link is gone");
-                self.outbox.raft.lost(NodeId(node));
+                self.raft.group.lost(NodeId(node));
+                self.shards.members().iter().for_each(|it| it.outbox.group.lost(NodeId(node)));
                 self.leases.hinted(NodeId(node));
             }
             LinkEvent::Frame { from, purpose: Purpose::Forward, bytes } => {
@@ -101,21 +117,49 @@ impl Dispatch {
             }
             LinkEvent::Frame { from, purpose: Purpose::Raft | Purpose::Snapshot, bytes } => {
                 let from = NodeId(from);
-                match self.outbox.raft.receive(&mut self.answers, from, &bytes, cx) {
+                if let Some((shard, _)) = of_shard(&bytes) {
+                    return self.shards.receive(shard, from, bytes);
+                }
+                match self.raft.receive(answers, from, &bytes, cx) {
                     Some(Received::Proposed(stamped)) => self.outbox.take(from, stamped),
                     Some(Received::Refused(incarnation, seq)) => self.outbox.refused(incarnation, seq),
-                    Some(Received::Asked(ask)) => {
-                        let answer = self.leases.asked(from, ask);
-                        self.outbox.raft.answer_lease(from, answer);
-                    }
+                    Some(Received::Asked(ask)) => self.raft.answer_lease(from, self.leases.asked(from, ask)),
                     Some(Received::Leased(answer)) => self.leases.answered(answer),
                     Some(Received::Missing(span)) => {
-                        self.outbox.raft.answer_cdrs(from, self.outbox.replica.projection().lines(span));
+                        self.raft.answer_cdrs(from, self.replica.projection().lines(span));
                     }
-                    Some(Received::Found(lines)) => self.outbox.replica.projection().fill(from.0, lines),
+                    Some(Received::Found(lines)) => self.replica.projection().fill(from.0, lines),
+                    Some(Received::Kept(upto)) => self.raft.kept(from, upto),
                     None => {}
                 }
             }
+        }
+    }
+}
+
+/// Tells the links who the members are, each time that another leads or they are others.
+fn link_members(raft: Raft, frames: Option<Arc<dyn Frames>>) -> impl FnMut(Leader) {
+    let mut told = (Vec::new(), false);
+    move |leader| {
+        raft.set_led(false);
+        let members = raft.peers();
+        // A log that lags may not know the node that leads now, or know that it was removed and not that it is
+        // back: only that node can tell it more.
+        let is_stranger = |leader: NodeId| !members.iter().any(|peer| peer.node == leader.0);
+        let open = match leader {
+            Leader::Unknown => true,
+            // Who has no vote yet finds out by no election that the leader is gone: the next one has to reach it.
+            Leader::Other(leader) => is_stranger(leader) || !raft.has_vote(),
+            // Whoever has no others may be an old copy of a node that had.
+            Leader::Me => members.is_empty(),
+        };
+        let now = (members, open);
+        if now != told && (!now.0.is_empty() || leader == Leader::Me) {
+            if let Some(frames) = &frames {
+                frames.set_open(open);
+                frames.set_peers(&now.0);
+            }
+            told = now;
         }
     }
 }

@@ -56,8 +56,14 @@ pub struct Standing {
 }
 
 impl LeaseService {
-    pub(crate) fn new(node: NodeId, detect: Duration, outbox: &Outbox) -> Arc<LeaseService> {
-        let Outbox { proposer, raft, replica, seams, .. } = outbox.clone();
+    pub(crate) fn new(
+        node: NodeId,
+        detect: Duration,
+        outbox: &Outbox,
+        raft: Raft,
+        replica: Arc<Replica>,
+    ) -> Arc<LeaseService> {
+        let Outbox { proposer, seams, .. } = outbox.clone();
         let (times, now) = (Times::from_detect(detect), seams.clock.now());
         let watch = Mutex::new(Watch {
             holder: None,
@@ -113,7 +119,7 @@ impl LeaseService {
 
     /// For how long this node, if it leads, counts on a lease of another.
     pub(crate) fn lease_of(&self, node: NodeId) -> Option<Duration> {
-        let (now, leading, watch) = (self.seams.clock.now(), self.raft.leader(), self.lock());
+        let (now, leading, watch) = (self.seams.clock.now(), self.raft.group.leader(), self.lock());
         // One that was deposed since the last tick grants nothing more.
         let leads = leading.0 == Leader::Me && leading == watch.leading;
         watch.grantor.lease_runs(node, now).filter(|_| leads)
@@ -167,8 +173,8 @@ impl LeaseService {
             if before > 0 {
                 leases.seams.spawn.sleep_until(at).await;
             }
-            if leases.raft.leader().0 == Leader::Other(dead) {
-                leases.raft.succeed().await;
+            if leases.raft.group.leader().0 == Leader::Other(dead) {
+                leases.raft.group.succeed().await;
             }
         };
         self.seams.spawn.spawn("succeed", Box::pin(task));
@@ -251,7 +257,7 @@ impl LeaseService {
 
     /// Follows who leads, and what a quorum has acknowledged.
     fn follow(&self, watch: &mut Watch, now: Instant) {
-        let (leader, term) = self.raft.leader();
+        let (leader, term) = self.raft.group.leader();
         if (leader, term) != watch.leading {
             let before = std::mem::replace(&mut watch.leading, (leader, term));
             if leader == Leader::Me {

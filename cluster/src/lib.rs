@@ -31,6 +31,8 @@ mod registration;
 mod removal;
 mod replica;
 mod rounds;
+mod sections;
+pub mod shard;
 mod sink;
 pub mod state;
 mod time;
@@ -58,4 +60,6 @@ pub use registration::{Binding, Place, Rebind, Register, Registered};
 pub use removal::Removal;
 pub use replica::Applied;
 pub use sink::{SinkProgress, SinkReport, SinkStep};
-pub use state::{APPLY_VERSION, Census, Delta, HomeKind, Restore, SnapshotError, State, Usage};
+pub use state::{
+    APPLY_VERSION, Census, Delta, HomeKind, LiveCall, LiveCalls, Restore, SnapshotError, State, Usage,
+};

@@ -28,10 +28,17 @@ impl Cluster {
         if let Err(error) = self.read(|state| state.can_read(&set)) {
             return Some(Err(error));
         }
-        match self.proposer().ask(Command::PutResources(set)).await? {
+        match self.change_limits(Command::PutResources(set)).await? {
             Outcome::Put(result) => Some(result),
             _ => None,
         }
+    }
+
+    /// Proposes resources. A lower limit holds once shards have given back what it has no room for.
+    async fn change_limits(&self, command: Command) -> Option<Outcome> {
+        let outcome = self.proposer().ask(command).await;
+        self.shards().recalled().await;
+        outcome
     }
 
     /// Puts a backup into an empty cluster. `None` if this process was fenced off meanwhile.
@@ -77,7 +84,7 @@ impl Cluster {
         if let Err(error) = self.read(|state| state.can_read(&set)) {
             return Some(Ok(Err(error)));
         }
-        match self.proposer().ask(Command::Edit(Box::new(Edit::Put(version, set)))).await? {
+        match self.change_limits(Command::Edit(Box::new(Edit::Put(version, set)))).await? {
             Outcome::Put(result) => Some(Ok(result)),
             Outcome::Refused(why) => Some(Err(why)),
             _ => None,

@@ -4,35 +4,34 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call::NodeId;
+use env::Task;
 use machine::ClusterTime;
 
 use crate::cluster::Seams;
 use crate::command::{Batch, Stamped};
 use crate::proposer::{Proposer, Step};
-use crate::raft::{Leader, Raft};
-use crate::replica::Replica;
+use crate::raft::{Group, Leader};
 use crate::rounds::Rounds;
-use crate::time::LeaderTime;
 
 /// Takes batches to whoever leads. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Outbox {
     pub(crate) proposer: Proposer,
-    pub(crate) raft: Raft,
-    pub(crate) replica: Arc<Replica>,
+    pub(crate) group: Group,
     pub(crate) rounds: Rounds,
-    pub(crate) time: Arc<LeaderTime>,
+    /// The time, for the leader of a term.
+    pub(crate) time: Arc<dyn Fn(u64) -> ClusterTime + Send + Sync>,
     pub(crate) seams: Seams,
 }
 
 impl Outbox {
     /// Sends this node's batches when they are due, for as long as Raft runs.
-    pub(crate) async fn run(self) {
+    async fn run(self) {
         let clock = self.seams.clock.clone();
         loop {
-            let (leader, term) = self.raft.leader();
+            let (leader, term) = self.group.leader();
             let stamp = || match leader {
-                Leader::Me => self.time.stamp(term, self.replica.heard()),
+                Leader::Me => (self.time)(term),
                 Leader::Other(_) | Leader::Unknown => ClusterTime(0),
             };
             match self.proposer.next(clock.now(), stamp) {
@@ -63,7 +62,7 @@ impl Outbox {
             }
             Leader::Other(leader) => {
                 // Lost, it is sent again when the link is back, another leads, or time is up.
-                self.raft.propose_to(leader, stamped);
+                self.group.propose_to(leader, stamped);
             }
             // Sent again as soon as somebody leads.
             Leader::Unknown => {}
@@ -76,12 +75,12 @@ impl Outbox {
             tracing::warn!(%from, of = %stamped.batch.node, "a node proposes in the name of another");
             return;
         }
-        let (Leader::Me, term) = self.raft.leader() else {
-            return self.raft.refuse(from, &stamped.batch);
+        let (Leader::Me, term) = self.group.leader() else {
+            return self.group.refuse(from, &stamped.batch);
         };
-        let (raft, batch) = (self.raft.clone(), Batch { commands: Vec::new(), ..stamped.batch });
-        Arc::make_mut(&mut stamped).time = self.time.stamp(term, self.replica.heard());
-        self.rounds.join(stamped, move || raft.refuse(from, &batch));
+        let (group, batch) = (self.group.clone(), Batch { commands: Vec::new(), ..stamped.batch });
+        Arc::make_mut(&mut stamped).time = (self.time)(term);
+        self.rounds.join(stamped, move || group.refuse(from, &batch));
     }
 
     /// A batch of this node's did not reach the log.
@@ -89,42 +88,44 @@ impl Outbox {
         self.proposer.refused(incarnation, seq, self.seams.clock.now() + REFUSED);
     }
 
-    /// Follows who leads and who is a member.
-    pub(crate) async fn follow(mut self) {
+    /// Follows who leads; `changed` hears of that, and of other members.
+    pub(crate) async fn follow(mut self, mut changed: impl FnMut(Leader)) {
         let mut known = (Leader::Unknown, 0);
-        let mut told = (Vec::new(), false);
         loop {
-            let leading = self.raft.leader();
+            let leading = self.group.leader();
             if leading != known && leading.0 != Leader::Unknown {
-                tracing::info!(leader = ?leading.0, term = leading.1, "another term");
+                tracing::info!(shard = %self.proposer.shard(), leader = ?leading.0, term = leading.1, "another term");
                 self.proposer.retry(self.seams.clock.now());
             }
             known = leading;
-            self.raft.note_voters();
-            self.raft.set_led(false);
-            let members = self.raft.peers();
-            // A log that lags may not know the node that leads now, or know that it was removed and not that it is
-            // back: only that node can tell it more.
-            let is_stranger = |leader: NodeId| !members.iter().any(|peer| peer.node == leader.0);
-            let open = match leading.0 {
-                Leader::Unknown => true,
-                // Who has no vote yet finds out by no election that the leader is gone: the next one has to reach it.
-                Leader::Other(leader) => is_stranger(leader) || !self.raft.has_vote(),
-                // Whoever has no others may be an old copy of a node that had.
-                Leader::Me => members.is_empty(),
-            };
-            let now = (members, open);
-            if now != told && (!now.0.is_empty() || leading.0 == Leader::Me) {
-                if let Some(frames) = &self.seams.frames {
-                    frames.set_open(open);
-                    frames.set_peers(&now.0);
-                }
-                told = now;
-            }
-            if !self.raft.changed().await {
+            self.group.note_voters();
+            changed(leading.0);
+            if !self.group.changed().await {
                 return;
             }
         }
+    }
+
+    /// A node can be reached again. What was sent to the leader while there was no link is lost.
+    pub(crate) fn linked(&self, node: NodeId) {
+        if self.group.leader().0 == Leader::Other(node) {
+            self.proposer.retry(self.seams.clock.now());
+        }
+    }
+
+    /// Starts what takes batches to the log.
+    pub(crate) fn begin(&self) -> Vec<Box<dyn Task>> {
+        let rounds = self.rounds.clone().run(self.group.clone(), self.seams.clone());
+        vec![self.spawn("proposer", self.clone().run()), self.spawn("rounds", rounds)]
+    }
+
+    /// Starts a task without which this node has no part in the group.
+    pub(crate) fn spawn(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> Box<dyn Task> {
+        self.seams.spawn.spawn(name, Box::pin(self.group.clone().vital(name, task)))
     }
 }
 

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 use crate::command::{Batch, Command, Outcome, Stamped, Verdict};
 use crate::log::{SyncMetrics, SyncSample};
+use crate::shard::ShardId;
 
 /// How long a command may wait for company.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +85,7 @@ struct Shared {
 type Ask = (usize, oneshot::Sender<Outcome>);
 
 struct Stream {
+    shard: ShardId,
     node: NodeId,
     incarnation: Incarnation,
     seq: u64,
@@ -122,6 +124,7 @@ pub(crate) enum Step {
 impl Proposer {
     pub(crate) fn new(clock: Arc<dyn Clock>, pace: Pace, node: NodeId) -> Proposer {
         let stream = Stream {
+            shard: ShardId::MAIN,
             node,
             incarnation: Incarnation(0),
             seq: 0,
@@ -137,6 +140,29 @@ impl Proposer {
         };
         let (wake, commits, stream) = (Notify::new(), SyncMetrics::default(), Mutex::new(stream));
         Proposer { shared: Arc::new(Shared { clock, pace, wake, commits, stream }) }
+    }
+
+    /// Makes it the stream to a shard, of a process that has booted.
+    pub(crate) fn begin_in(&self, shard: ShardId, incarnation: Incarnation) {
+        let mut stream = self.lock();
+        (stream.shard, stream.incarnation) = (shard, incarnation);
+    }
+
+    /// Which group the stream goes to.
+    pub(crate) fn shard(&self) -> ShardId {
+        self.lock().shard
+    }
+
+    /// The batch that is under way.
+    pub(crate) fn under_way(&self) -> Option<Arc<Stamped>> {
+        Some(self.lock().under_way.as_ref()?.stamped.clone())
+    }
+
+    /// All commands that are not applied yet, in their order.
+    pub(crate) fn pending(&self) -> Vec<Command> {
+        let stream = self.lock();
+        let under_way = stream.under_way.iter().flat_map(|it| &it.stamped.batch.commands);
+        under_way.chain(&stream.open).cloned().collect()
     }
 
     /// Proposes a call's command. Its outcome comes through [`crate::Applied`], in the order of proposals.
@@ -350,17 +376,27 @@ impl Stream {
         if self.incarnation.0 != 0 {
             self.seq += 1;
         }
-        let rest = if self.open.len() > BATCH_MAX { self.open.split_off(BATCH_MAX) } else { Vec::new() };
+        let mut weight = 0;
+        let fits = |command: &&Command| {
+            let before = weight;
+            weight += command.weight();
+            before < BATCH_MAX
+        };
+        let taken = self.open.iter().take_while(fits).count();
+        let rest = self.open.split_off(taken);
         let commands = std::mem::replace(&mut self.open, rest);
-        let (mine, later) = std::mem::take(&mut self.asks).into_iter().partition(|(at, _)| *at < BATCH_MAX);
+        let (mine, later) = std::mem::take(&mut self.asks).into_iter().partition(|(at, _)| *at < taken);
         self.asks = later;
-        self.asks.iter_mut().for_each(|(at, _)| *at -= BATCH_MAX);
+        self.asks.iter_mut().for_each(|(at, _)| *at -= taken);
         self.urgent &= !self.open.is_empty();
         self.crowded = commands.len() >= pace.crowd;
         self.count(now, commands.len());
         self.sent_at = now;
         let (node, incarnation, seq) = (self.node, self.incarnation, self.seq);
-        let stamped = Arc::new(Stamped { time, batch: Batch { node, incarnation, seq, shard: 0, commands } });
+        let stamped = Arc::new(Stamped {
+            time,
+            batch: Batch { node, incarnation, seq, shard: self.shard.0, commands },
+        });
         self.under_way = Some(UnderWay {
             stamped: stamped.clone(),
             asks: mine,
@@ -373,7 +409,7 @@ impl Stream {
     }
 }
 
-/// Commands in one batch: at 8 KiB for an INVITE, a batch stays below 8 MiB.
+/// The weight at which a batch is full: at 8 KiB for an INVITE, a batch stays below 8 MiB.
 const BATCH_MAX: usize = 512;
 /// What the load is measured over.
 const TENTH: Duration = Duration::from_millis(100);

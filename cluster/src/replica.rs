@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use call::NodeId;
-use env::Clock;
+use call::{CallRecord, NodeId};
+use env::{Chunks, Clock};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
 
@@ -12,7 +12,8 @@ use crate::command::{Batch, Command, Outcome, Stamped, Verdict};
 use crate::marks::{Mark, Marks};
 use crate::projection::Projection;
 use crate::proposer::Proposer;
-use crate::state::{Delta, State};
+use crate::raft::{Install, Replicated};
+use crate::state::{Delta, SnapshotError, State};
 
 /// Hears what became of this node's proposals and of the state. Called in the log's order, one call at a
 /// time, on the thread that applies; it passes on and does not wait.
@@ -23,6 +24,11 @@ pub trait Applied: Send + 'static {
     /// A batch of some node's, at this index of the log, changed the state.
     fn deltas(&mut self, index: u64, deltas: &[Delta]) {
         let _ = (index, deltas);
+    }
+
+    /// A call of this node's has ended in its shard: what was known of it last. Its CDR is among the deltas to come.
+    fn ended(&mut self, record: &Arc<CallRecord>) {
+        let _ = record;
     }
 
     /// The state is another one, as of this index: this node was far behind, and got a snapshot. No deltas
@@ -108,15 +114,8 @@ impl Replica {
         self.term.load(Ordering::Relaxed)
     }
 
-    /// The entries from here on are of this term.
-    pub(crate) fn enter_term(&self, term: u64) {
-        if self.term.swap(term, Ordering::Relaxed) != term {
-            self.state.lock().unwrap_or_else(PoisonError::into_inner).enter_term(term);
-        }
-    }
-
     /// Puts another state in place: a snapshot's, taken at this index in this term.
-    pub(crate) fn replace(&self, (term, index): (u64, u64), mut state: State) {
+    fn replace(&self, (term, index): (u64, u64), mut state: State) {
         state.enter_term(term);
         self.term.store(term, Ordering::Relaxed);
         let mut audience = self.audience.lock().unwrap_or_else(PoisonError::into_inner);
@@ -166,8 +165,26 @@ impl Replica {
         }
     }
 
-    /// Applies a committed batch and tells everyone.
-    pub(crate) fn apply(&self, index: u64, term: u64, stamped: &Stamped) {
+    /// From this process's own Boot on, it is part of the cluster.
+    fn wake_up(&self, batch: &Batch, verdict: &Verdict) {
+        let ([Command::Boot(_)], Verdict::Applied(outcomes)) = (batch.commands.as_slice(), verdict) else {
+            return;
+        };
+        let [Outcome::Booted(_)] = outcomes.as_slice() else { return };
+        if self.proposer.is_booting(batch) {
+            self.live.store(true, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Replicated for Replica {
+    fn enter_term(&self, term: u64) {
+        if self.term.swap(term, Ordering::Relaxed) != term {
+            self.state.lock().unwrap_or_else(PoisonError::into_inner).enter_term(term);
+        }
+    }
+
+    fn apply(&self, index: u64, term: u64, stamped: &Stamped) -> bool {
         let own = planted("batch-at-own-time").then(|| {
             let time = ClusterTime(u64::try_from(self.clock.wall().0).unwrap_or(0));
             Stamped { time, ..stamped.clone() }
@@ -218,17 +235,18 @@ impl Replica {
                 sink.fenced();
             }
         }
+        let concerns_all = batch.commands.iter().any(Command::concerns_all)
+            || deltas.iter().any(|delta| matches!(delta, Delta::Shards));
         deltas.clear();
+        concerns_all
     }
 
-    /// From this process's own Boot on, it is part of the cluster.
-    fn wake_up(&self, batch: &Batch, verdict: &Verdict) {
-        let ([Command::Boot(_)], Verdict::Applied(outcomes)) = (batch.commands.as_slice(), verdict) else {
-            return;
-        };
-        let [Outcome::Booted(_)] = outcomes.as_slice() else { return };
-        if self.proposer.is_booting(batch) {
-            self.live.store(true, Ordering::Relaxed);
-        }
+    fn pack(&self, label: Vec<u8>) -> Chunks {
+        Box::new(self.read(State::clone).into_snapshot(label))
+    }
+
+    fn unpack(self: Arc<Self>, bytes: &[u8]) -> Result<Install, SnapshotError> {
+        let (_, state) = State::from_snapshot(bytes)?;
+        Ok(Arc::new(move |at| self.replace(at, state.clone())))
     }
 }

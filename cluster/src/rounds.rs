@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 use crate::cluster::Seams;
 use crate::command::Stamped;
-use crate::raft::Raft;
+use crate::raft::Group;
 
 /// What is done if a batch does not reach the log.
 type Refused = Box<dyn FnOnce() + Send>;
@@ -49,7 +49,7 @@ impl Rounds {
     }
 
     /// Hands rounds to the log for as long as Raft runs.
-    pub(crate) async fn run(self, raft: Raft, seams: Seams) {
+    pub(crate) async fn run(self, group: Group, seams: Seams) {
         loop {
             match self.next(seams.clock.now()) {
                 Next::Round(round, batches) => {
@@ -61,7 +61,7 @@ impl Rounds {
                                 refused();
                             }
                         };
-                        if raft.submit(stamped, told).await.is_err() {
+                        if group.submit(stamped, told).await.is_err() {
                             // Upkeep sees it too and says why.
                             return;
                         }

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use call::{CallCommand, CallRecord, Change, Phase};
 use cluster::log::{Position, Record, scan};
-use cluster::{Batch, Command, Outcome, Refused, Stamped, State, Verdict, codec};
+use cluster::shard::ShardCommand;
+use cluster::{Batch, Command, Delta, Outcome, Refused, Stamped, State, Verdict, codec};
 use env::Disk as _;
 
 use crate::disk::MemDisk;
@@ -61,7 +62,17 @@ impl Branches {
 
     fn apply(&mut self, stamped: &Stamped) {
         let before = phases(&self.state, &stamped.batch);
-        let verdict = self.state.apply(stamped, &mut Vec::new());
+        let mut deltas = Vec::new();
+        let verdict = self.state.apply(stamped, &mut deltas);
+        for delta in deltas {
+            match delta {
+                Delta::Outlined(it) if it.answered_at.is_none() => {
+                    self.take("shard-call=admitted".to_owned())
+                }
+                Delta::HandedOver(_) => self.take("shard-call=handed-over".to_owned()),
+                _ => {}
+            }
+        }
         let outcomes = match verdict {
             Verdict::Applied(outcomes) => outcomes,
             Verdict::Repeated => return self.take("batch=repeated".to_owned()),
@@ -131,7 +142,7 @@ fn name(command: &Command, phase: &str) -> String {
     format!("{phase}+{change}")
 }
 
-const fn plain(command: &Command) -> &'static str {
+fn plain(command: &Command) -> &'static str {
     match command {
         Command::Boot(_) => "boot",
         Command::Call { command: CallCommand::Admit(_), .. } => "admit",
@@ -159,12 +170,25 @@ const fn plain(command: &Command) -> &'static str {
         Command::Edit(_) => "edit",
         Command::Certificate(_) => "certificate",
         Command::Seat(_) => "seat",
+        Command::Shard(command) => match **command {
+            ShardCommand::Wish(_) => "shard-wish",
+            ShardCommand::Found { .. } => "shard-found",
+            ShardCommand::Close(_) => "shard-close",
+            ShardCommand::Recall(_) => "shard-recall",
+            ShardCommand::News(..) => "shard-news",
+            ShardCommand::Fetch(_) => "shard-fetch",
+            ShardCommand::Withdraw(..) => "shard-withdraw",
+            ShardCommand::WriteOff(_) => "shard-write-off",
+        },
+        Command::Orders(_) => "orders",
     }
 }
 
 const fn word(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Booted(_) => "booted",
+        Outcome::Elsewhere => "elsewhere",
+        Outcome::Lent => "lent",
         Outcome::Call(call::Outcome::Target(_)) => "target",
         Outcome::Call(call::Outcome::Limited(_)) => "limited",
         Outcome::Call(call::Outcome::Duplicate(_)) => "duplicate",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use call::NodeId;
 use cluster::State;
 use node::NodeHandle;
 
@@ -18,6 +19,11 @@ pub fn ails(nodes: &[NodeHandle], members: &[u64], lingering: bool) -> Option<St
     let leaders: BTreeSet<_> = nodes.iter().map(|node| node.cluster().status().leader).collect();
     if leaders.len() != 1 || leaders.contains(&None) {
         return Some(format!("the nodes follow {leaders:?}"));
+    }
+    if let Some(wrong) =
+        nodes.first().and_then(|first| first.cluster().read(|state| unfit_shards(state, nodes)))
+    {
+        return Some(wrong);
     }
     if let Some(crowded) = crowded_votes(nodes) {
         return Some(crowded);
@@ -41,9 +47,32 @@ fn crowded_votes(nodes: &[NodeHandle]) -> Option<String> {
     Some(format!("one zone has {most} votes, and node {} of another has none", passed_over.config().id))
 }
 
+/// A node without a shard where there are enough, or a shard that the loss of one node or zone would leave without a majority.
+fn unfit_shards(state: &State, nodes: &[NodeHandle]) -> Option<String> {
+    let size = usize::from(nodes.first()?.config().cluster.as_ref()?.shard_size);
+    let zones = |ids: &mut dyn Iterator<Item = NodeId>| {
+        ids.filter_map(|id| Some(&state.node(id)?.seat.zone)).collect::<BTreeSet<_>>().len()
+    };
+    let has_zones = zones(&mut nodes.iter().map(|it| it.config().id)) >= 3;
+    for (id, shard) in state.shards().iter() {
+        if shard.is_closing
+            || shard.alive(state) != size
+            || (has_zones && zones(&mut shard.replicas.iter().copied()) < 3)
+        {
+            return Some(format!(
+                "shard {id} of nodes {:?} is closing, short of nodes, or in too few zones",
+                shard.replicas
+            ));
+        }
+    }
+    let without = nodes.iter().find(|it| state.shards().used_by(it.config().id).is_none())?;
+    (size > 0 && nodes.len() >= size * 2 && state.knows_shards())
+        .then(|| format!("node {} has no shard", without.config().id))
+}
+
 fn of_node(node: &NodeHandle, nodes: &[NodeHandle], lingering: bool) -> Option<String> {
     let cluster = node.cluster();
-    let (live, cdrs) = cluster.read(|state| (state.calls().len(), state.cdrs().len()));
+    let (live, cdrs) = cluster.read(|state| (state.census().all(), state.cdrs().len()));
     if let Some(home) = cluster.read(homeless) {
         return Some(format!("nobody holds {home}"));
     }

@@ -29,6 +29,8 @@ pub struct Plan {
     pub nodes: u64,
     /// How many threads of each node carry calls.
     pub threads: u64,
+    /// How many nodes keep a call; 0: all.
+    pub shard_size: u8,
     /// How many floating homes there are.
     pub homes: u8,
     /// How the callers behave, each at its own address.
@@ -81,6 +83,8 @@ pub struct Cut {
     pub manner: Option<Choice>,
     /// How many nodes found the cluster, whatever the seed says.
     pub nodes: Option<u64>,
+    /// How many of them keep a call, whatever the seed says; 0: all.
+    pub shard_size: Option<u8>,
 }
 
 /// When the first call is placed: by then the homes are held.
@@ -95,6 +99,7 @@ impl Plan {
         let few = if rng.below(8) == 0 { 5 } else { 3 };
         // More than vote: dear to run, so seldom, and not among the hundred of the suite.
         let nodes = match seed % 64 {
+            _ if cut.only.is_some_and(Kind::needs_shards) => 6,
             9 if seed > 100 => 9,
             41 if seed > 100 => 15,
             _ => few,
@@ -109,6 +114,7 @@ impl Plan {
         let mut planned = Plan { homes, callers, callees, limit, variety, ..Plan::empty(seed) };
         planned.nodes = cut.nodes.unwrap_or(nodes);
         planned.threads = 1 + seed % 3;
+        planned.shard_size = cut.shard_size.unwrap_or_else(|| shard_size(seed, planned.nodes));
         if glare > 0.0 {
             planned.hang_up_together();
         }
@@ -133,7 +139,7 @@ impl Plan {
         if busy {
             planned.limit = 1_000;
         }
-        planned.place(&mut rng, if busy { BUSY } else { 1 });
+        planned.place(&mut rng, if busy { BUSY } else { u32::from(planned.shard_size.clamp(1, 3)) });
         planned.take_desk();
         planned.homes = planned.variety.floating(homes);
         planned.cut(cut);
@@ -146,6 +152,7 @@ impl Plan {
             seed,
             nodes: 3,
             threads: 1,
+            shard_size: 0,
             homes: 3,
             callers: Vec::new(),
             callees: Vec::new(),
@@ -380,6 +387,15 @@ impl Plan {
     /// The host of a callee, as gateways call it.
     pub fn host_of(&self, place: usize) -> String {
         if self.named { names::name_of(place) } else { callee(place).to_string() }
+    }
+}
+
+/// Most worlds that are large enough have shards.
+const fn shard_size(seed: u64, nodes: u64) -> u8 {
+    match (nodes, seed % 11) {
+        (..6, _) | (_, 0) => 0,
+        (10.., 1..=3) => 5,
+        _ => 3,
     }
 }
 

@@ -19,7 +19,7 @@ use crate::branches::Branches;
 use crate::fault::{Kind, Site, perform};
 use crate::healing::ails;
 use crate::invariants::{
-    Oracle, View, Violation, all, judge, left, menus, number_of, of_accounts, sound, talk,
+    Oracle, View, Violation, all, judge, left, live_number, menus, of_accounts, sound, talk,
 };
 use crate::members::Members;
 use crate::peer_behaviour::PeerBehaviour;
@@ -131,6 +131,7 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
             peers,
             detect: DETECT,
             keeps: false,
+            shard_size: plan.shard_size,
             secret: Secret::new(plan::SECRET),
         }),
         supports: APPLY_VERSION - u32::from(plan.old),
@@ -253,7 +254,7 @@ async fn tell(site: &mut Site<'_>, society: &Society, figures: &mut Figures) {
     let healed = heal(site, HEAL_MAX, true).await;
     figures.healed_ms = clock.now().since(calm).as_millis() as u64;
     let alive = site.members.alive();
-    let live = alive.iter().map(|node| node.cluster().read(|state| state.calls().len()));
+    let live = alive.iter().map(|node| node.cluster().read(|state| state.census().all()));
     figures.survived = live.max().unwrap_or_default();
     if let Err(ails) = healed {
         site.oracle.found(clock.now(), HEALS, ails);
@@ -288,10 +289,26 @@ async fn tell(site: &mut Site<'_>, society: &Society, figures: &mut Figures) {
         let left = left(site).map_or_else(|| "a call".to_owned(), |number| format!("call #{number}"));
         site.oracle.found(clock.now(), HEALS, format!("{left} lives on, and no end of it does"));
     }
+    if let Some(lent) = loans_left(site).await {
+        site.oracle.found(clock.now(), HEALS, lent);
+    }
     if let Some(left) = leftovers(site, &before).await {
         site.oracle.found(clock.now(), HEALS, format!("when all calls had ended: {left}"));
     }
     society.wish.set(Wish::Leave);
+}
+
+/// What shards keep borrowed though no call has needed it for longer than its lease.
+async fn loans_left(site: &mut Site<'_>) -> Option<String> {
+    let borrower = |state: &State| state.shards().iter().find(|(_, it)| !it.is_empty()).map(|(id, _)| id);
+    let deadline = site.world.clock.now() + HEAL_MAX;
+    loop {
+        let shard = site.members.alive().iter().find_map(|node| node.cluster().read(borrower))?;
+        if site.world.clock.now() >= deadline {
+            return Some(format!("shard {shard} does not give back what it has borrowed"));
+        }
+        site.pass(site.world.clock.now() + STEP).await;
+    }
 }
 
 /// How many tasks each node has.
@@ -336,13 +353,13 @@ async fn heal(site: &mut Site<'_>, at_most: Duration, lingering: bool) -> Result
 }
 
 fn is_empty(site: &Site<'_>) -> bool {
-    site.members.alive().iter().all(|node| node.cluster().read(|state| state.calls().len()) == 0)
+    site.members.alive().iter().all(|node| node.cluster().read(|state| state.census().all()) == 0)
 }
 
 /// A call that some node still has.
 fn left(site: &Site<'_>) -> Option<u32> {
     let first =
-        |node: &node::NodeHandle| node.cluster().read(|state| state.calls().find_map(|it| number_of(it)));
+        |node: &node::NodeHandle| node.cluster().read(|state| state.live().iter().find_map(live_number));
     site.members.alive().iter().find_map(first)
 }
 

@@ -19,8 +19,10 @@ fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
     assert!(good, "{said}");
     let (catalogue, _) = sim(&["faults"]);
     let kinds = catalogue.lines().filter_map(|line| line.split(' ').next());
-    // Both ends hang up in the same moment too seldom to be asked of a hundred seeds.
-    for kind in kinds.filter(|kind| *kind != "glare" && !MISTAKES.contains(kind)) {
+    // Both ends hang up in the same moment too seldom to be asked of a hundred seeds, and these have no shards.
+    for kind in
+        kinds.filter(|kind| *kind != "glare" && !MISTAKES.contains(kind) && !kind.starts_with("shard-"))
+    {
         let row = said.lines().find(|line| line.split(' ').next() == Some(kind)).expect("a row per kind");
         let effects: u64 =
             row.split_whitespace().nth(1).and_then(|count| count.parse().ok()).expect("a count");

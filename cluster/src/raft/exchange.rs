@@ -11,9 +11,11 @@ use machine::Instant;
 
 use super::followers::Followers;
 use super::frame::{Answer, Frame, Request, Ticket};
+use crate::shard::ShardId;
 
 /// Who waits for which answer.
 pub(super) struct Exchange {
+    shard: ShardId,
     frames: Option<Arc<dyn Frames>>,
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
@@ -35,13 +37,14 @@ struct Waiting {
 impl Exchange {
     /// `first` is drawn by chance: see [`Ticket`].
     pub(super) fn new(
+        shard: ShardId,
         frames: Option<Arc<dyn Frames>>,
         clock: Arc<dyn Clock>,
         spawn: Arc<dyn Spawn>,
         first: u64,
     ) -> Arc<Exchange> {
         let open = Mutex::new(Open { next: first, channels: BTreeMap::new() });
-        Arc::new(Exchange { frames, clock, spawn, open, followers: Followers::default() })
+        Arc::new(Exchange { shard, frames, clock, spawn, open, followers: Followers::default() })
     }
 
     /// Begins a conversation with a node.
@@ -56,7 +59,7 @@ impl Exchange {
 
     /// Sends a frame; `false` if it is lost.
     pub(super) fn send(&self, to: u64, purpose: Purpose, frame: &Frame) -> bool {
-        self.frames.as_ref().is_some_and(|frames| frames.send(to, purpose, frame.encode()))
+        self.frames.as_ref().is_some_and(|frames| frames.send(to, purpose, frame.encode(self.shard)))
     }
 
     /// An answer has come.

@@ -16,7 +16,6 @@ use futures::task::AtomicWaker;
 use machine::Instant;
 
 use super::frame::Ticket;
-use crate::command::Batch;
 
 /// All followers.
 #[derive(Default)]
@@ -118,11 +117,9 @@ impl Followers {
         self.lock().followers.entry(of).or_default().bell.clone()
     }
 
-    /// This node has applied a batch: whoever waits for that is to hear of it at once.
-    pub(super) fn call(&self, batch: &Batch) {
-        if batch.commands.iter().any(|command| command.concerns_all()) {
-            self.call_all();
-        } else if let Some(follower) = self.lock().followers.get(&batch.node.0) {
+    /// This node has applied a batch of another, which is to hear of it at once.
+    pub(super) fn call(&self, node: NodeId) {
+        if let Some(follower) = self.lock().followers.get(&node.0) {
             follower.bell.ring();
         }
     }
@@ -186,10 +183,8 @@ const SENT_MAX: usize = 64;
 
 #[cfg(test)]
 mod tests {
-    use call::Incarnation;
 
     use super::*;
-    use crate::command::Command;
 
     fn at(ms: u64) -> Instant {
         Instant::ZERO + Duration::from_millis(ms)
@@ -288,12 +283,10 @@ mod tests {
     fn whoever_waits_for_a_batch_is_called_and_all_if_it_concerns_them() {
         let followers = Followers::default();
         assert_eq!(rung(&followers), [0; 0]);
-        let batch =
-            |commands| Batch { node: NodeId(2), incarnation: Incarnation(1), seq: 1, shard: 0, commands };
-        followers.call(&batch(vec![Command::CdrsDurable(5)]));
+        followers.call(NodeId(2));
         assert_eq!(rung(&followers), [2]);
         assert_eq!(rung(&followers), [0; 0], "once");
-        followers.call(&batch(vec![Command::CdrsDurable(6), Command::Leave]));
+        followers.call_all();
         assert_eq!(rung(&followers), [1, 2, 3]);
     }
 }

@@ -19,6 +19,7 @@ use crate::codec::{self, DecodeError};
 use crate::command::Stamped;
 use crate::lease;
 use crate::projection::{Lines, Span};
+use crate::shard::ShardId;
 
 /// One message.
 #[derive(Debug, Serialize, Deserialize)]
@@ -99,8 +100,12 @@ pub(super) enum Answer {
 }
 
 impl Frame {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(super) fn encode(&self, shard: ShardId) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(128);
+        if shard != ShardId::MAIN {
+            bytes.push(OF_SHARD);
+            bytes.extend(shard.0.to_le_bytes());
+        }
         codec::encode(self, &mut bytes);
         bytes
     }
@@ -109,6 +114,15 @@ impl Frame {
         codec::decode(bytes)
     }
 }
+
+/// The shard that a frame is for, and the frame itself; nothing if it is for the main group.
+pub(crate) fn of_shard(bytes: &[u8]) -> Option<(ShardId, &[u8])> {
+    let (shard, frame) = bytes.strip_prefix(&[OF_SHARD])?.split_first_chunk()?;
+    Some((ShardId(u32::from_le_bytes(*shard)), frame))
+}
+
+/// Stands in the place of the version byte where the number of a shard follows.
+const OF_SHARD: u8 = 0xFF;
 
 #[cfg(test)]
 mod tests {
@@ -127,8 +141,8 @@ mod tests {
     #[test]
     fn frames_have_these_bytes() {
         let check = |frame: Frame, bytes: &[u8]| {
-            assert_eq!(frame.encode(), bytes);
-            assert_eq!(Frame::decode(bytes).map(|it| it.encode()), Ok(bytes.to_vec()));
+            assert_eq!(frame.encode(ShardId::MAIN), bytes);
+            assert_eq!(Frame::decode(bytes).map(|it| it.encode(ShardId::MAIN)), Ok(bytes.to_vec()));
         };
         let ask = lease::Ask { incarnation: Incarnation(7), number: 250 };
         check(vote(), &[2, 0, 5, 1, 2, 251, 44, 1, 2, 0, 0, 0]);
@@ -147,7 +161,7 @@ mod tests {
     #[test]
     fn any_bytes_are_a_frame_or_refused() {
         let mut rng = Rng::from_u64(1);
-        let whole = vote().encode();
+        let whole = vote().encode(ShardId::MAIN);
         for len in 0..whole.len() {
             assert!(Frame::decode(whole.get(..len).unwrap_or_default()).is_err());
         }
@@ -161,7 +175,7 @@ mod tests {
             }
             if let Ok(frame) = Frame::decode(&bytes) {
                 // What is read at all is read whole.
-                assert!(!frame.encode().is_empty());
+                assert!(!frame.encode(ShardId::MAIN).is_empty());
             }
         }
     }

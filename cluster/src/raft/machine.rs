@@ -1,9 +1,9 @@
-//! openraft's state machine over the [`Replica`], and its snapshots over the disk.
+//! openraft's state machine over what is [`Replicated`], and its snapshots over the disk.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use env::{Disk, DiskOp, Lane};
+use env::{Chunks, Disk, DiskOp, Lane};
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot, SnapshotMeta};
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
@@ -13,16 +13,39 @@ use serde::{Deserialize, Serialize};
 use super::exchange::Exchange;
 use super::types::TypeConfig;
 use crate::codec;
+use crate::command::Stamped;
 use crate::log::{AS_LOST, perform, read_file};
-use crate::replica::Replica;
-use crate::state::{SnapshotError, State};
+use crate::state::SnapshotError;
+
+/// A node's copy of what a group agrees on.
+pub(crate) trait Replicated: Send + Sync {
+    /// The entries from here on are of this term.
+    fn enter_term(&self, term: u64) {
+        let _ = term;
+    }
+
+    /// Applies a committed batch. Gives whether every member has to know of it soon.
+    fn apply(&self, index: u64, term: u64, stamped: &Stamped) -> bool;
+
+    /// A snapshot of it as it is now.
+    fn pack(&self, label: Vec<u8>) -> Chunks;
+
+    /// Reads a snapshot, and changes nothing yet.
+    fn unpack(self: Arc<Self>, bytes: &[u8]) -> Result<Install, SnapshotError>;
+}
+
+/// Puts a snapshot in place, which was taken in this term at this index.
+pub(crate) type Install = Arc<dyn Fn((u64, u64)) + Send + Sync>;
+
+/// Reads a snapshot and its label.
+pub(crate) type Unpack<S> = fn(&[u8]) -> Result<(Vec<u8>, S), SnapshotError>;
 
 /// A snapshot on this node's disk.
 #[derive(Clone)]
 pub(super) struct SnapshotFile {
     pub(super) name: Arc<str>,
     /// What is in it, if that was just read.
-    pub(super) unpacked: Option<Arc<State>>,
+    pub(super) unpacked: Option<Install>,
 }
 
 /// What a snapshot says of its place in the log.
@@ -35,7 +58,7 @@ pub(super) struct Label {
 /// The state machine.
 #[derive(Clone)]
 pub(super) struct Machine {
-    replica: Arc<Replica>,
+    replica: Arc<dyn Replicated>,
     exchange: Arc<Exchange>,
     disk: Arc<dyn Disk>,
     place: Arc<Mutex<Place>>,
@@ -55,24 +78,26 @@ pub struct UnusableSnapshot {
 }
 
 /// The newest snapshot of a disk, with its place in the log.
-pub(super) fn newest(disk: &dyn Disk) -> Result<Option<(State, Label, SnapshotFile)>, UnusableSnapshot> {
+pub(super) fn newest<S>(
+    disk: &dyn Disk,
+    unpack: Unpack<S>,
+) -> Result<Option<(S, Label, SnapshotFile)>, UnusableSnapshot> {
     let failed = |file: &str, error| UnusableSnapshot { file: file.to_owned(), error };
     let files = disk.list().map_err(|error| failed(".", error))?;
     let newest = files.into_iter().map(|file| file.name).filter(|name| is_snapshot(name)).max();
     let Some(name) = newest else { return Ok(None) };
     let damaged = |error: SnapshotError| io::Error::new(io::ErrorKind::InvalidData, error);
     let bytes = read_file(disk, &name).map_err(|error| failed(&name, error))?;
-    let (label, state) = State::from_snapshot(&bytes).map_err(|error| failed(&name, damaged(error)))?;
+    let (label, state) = unpack(&bytes).map_err(|error| failed(&name, damaged(error)))?;
     let label = codec::decode(&label).map_err(|_| failed(&name, damaged(SnapshotError::Magic)))?;
     Ok(Some((state, label, SnapshotFile { name: name.into(), unpacked: None })))
 }
 
 /// The state in a snapshot's file.
-pub(super) fn unpack(disk: &dyn Disk, file: &str) -> io::Result<State> {
-    let bytes = read_file(disk, file)?;
-    let (_, state) =
-        State::from_snapshot(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok(state)
+pub(super) fn unpack(into: &Arc<dyn Replicated>, disk: &dyn Disk, file: &str) -> io::Result<Install> {
+    into.clone()
+        .unpack(&read_file(disk, file)?)
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 pub(super) fn name_of(label: &Label) -> Arc<str> {
@@ -81,7 +106,7 @@ pub(super) fn name_of(label: &Label) -> Arc<str> {
 
 impl Machine {
     pub(super) fn new(
-        replica: Arc<Replica>,
+        replica: Arc<dyn Replicated>,
         exchange: Arc<Exchange>,
         disk: Arc<dyn Disk>,
         snapshot: Option<(Label, SnapshotFile)>,
@@ -113,9 +138,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let (entry, responder) = next?;
             let at = entry.log_id;
             self.replica.enter_term(at.leader_id.term);
-            if let EntryPayload::Normal(batch) = &entry.payload {
-                self.replica.apply(at.index, at.leader_id.term, &batch.0);
-                self.exchange.followers.call(&batch.0.batch);
+            if let EntryPayload::Normal(batch) = &entry.payload
+                && !self.replica.apply(at.index, at.leader_id.term, &batch.0)
+            {
+                self.exchange.followers.call(batch.0.batch.node);
             } else {
                 self.exchange.followers.call_all();
             }
@@ -141,16 +167,16 @@ impl RaftStateMachine<TypeConfig> for Machine {
         meta: &SnapshotMetaOf<TypeConfig>,
         snapshot: SnapshotFile,
     ) -> Result<(), io::Error> {
-        let state = match snapshot.unpacked {
-            Some(state) => Arc::unwrap_or_clone(state),
-            None => unpack(&*self.disk, &snapshot.name)?,
+        let install = match snapshot.unpacked {
+            Some(install) => install,
+            None => unpack(&self.replica, &*self.disk, &snapshot.name)?,
         };
         let label = Label { last: meta.last_log_id, membership: meta.last_membership.clone() };
         let name = name_of(&label);
         // From here on a restart begins with it.
         let op = DiskOp::Rename { from: snapshot.name, to: name.clone() };
         perform(&*self.disk, Lane::Bulk, op).await?;
-        self.replica.replace(label.last.map_or((0, 0), |at| (at.leader_id.term, at.index)), state);
+        install(label.last.map_or((0, 0), |at| (at.leader_id.term, at.index)));
         self.place(|place| place.label = label.clone());
         self.keep(label, SnapshotFile { name, unpacked: None });
         Ok(())
@@ -169,11 +195,10 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotFile>, io::Error> {
         // Both are taken without a pause in between, so no entry is applied meanwhile.
         let label = self.place(|place| place.label.clone());
-        let state = self.replica.read(State::clone);
         let mut encoded = Vec::new();
         codec::encode(&label, &mut encoded);
         let name = name_of(&label);
-        let chunks = Box::new(state.into_snapshot(encoded));
+        let chunks = self.replica.pack(encoded);
         perform(&*self.disk, Lane::Bulk, DiskOp::WriteWhole { file: name.clone(), chunks }).await?;
         let file = SnapshotFile { name, unpacked: None };
         self.keep(label.clone(), file.clone());

@@ -83,7 +83,7 @@ pub enum ChangeError {
 impl Raft {
     /// The members, by id.
     pub(crate) fn members(&self) -> Vec<Member> {
-        let metrics = self.raft.metrics();
+        let metrics = self.group.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
@@ -107,19 +107,20 @@ impl Raft {
         let (tell, told) = oneshot::channel();
         let raft = self.clone();
         let task = async move {
-            let result = raft.scope(raft.change_here(change)).await;
+            let result = raft.group.scope(raft.change_here(change)).await;
             // Whoever asked may have gone.
             let _ = tell.send(result);
         };
-        self.ambient.spawn("members", Box::pin(task));
+        self.group.ambient.spawn("members", Box::pin(task));
         told.await.unwrap_or(Err(ChangeError::Stopped))
     }
 
     /// Asks another node, which leads, to change the members.
     pub(crate) async fn change_at(&self, leader: NodeId, change: Change) -> Result<(), ChangeError> {
         let mut raft = self.clone();
-        let deposed = async { while raft.leader().0 == Leader::Other(leader) && raft.changed().await {} };
-        let answer = self.exchange.open(leader.0).once(Purpose::Raft, Request::Change(change));
+        let deposed =
+            async { while raft.group.leader().0 == Leader::Other(leader) && raft.group.changed().await {} };
+        let answer = self.group.exchange.open(leader.0).once(Purpose::Raft, Request::Change(change));
         // Who leads no longer may never answer.
         match select(pin!(answer), pin!(deposed)).await {
             Either::Left((Some(Answer::Changed(result)), _)) => result,
@@ -129,13 +130,13 @@ impl Raft {
 
     /// Whether a change was left half done: its leader lost the lead.
     pub(crate) fn is_half_changed(&self) -> bool {
-        self.server.borrow_watched().membership_config.membership().get_joint_config().len() > 1
+        self.group.server.borrow_watched().membership_config.membership().get_joint_config().len() > 1
     }
 
     /// Ends a change that was left half done.
     pub(crate) async fn end_change(&self) {
         let none = ChangeMembers::AddVoterIds(BTreeSet::new());
-        let ended = self.scope(self.raft.change_membership(none, true));
+        let ended = self.group.scope(self.group.raft.change_membership(none, true));
         match TypeConfig::timeout(END_WITHIN, ended).await {
             Ok(Ok(_)) => tracing::info!("a change of the members that was left half done is done"),
             // Tried again.
@@ -146,7 +147,7 @@ impl Raft {
 
     /// Changes who votes, if this node leads and others should.
     pub(crate) async fn tend_voters(&self) {
-        if self.leader().0 != Leader::Me || self.is_half_changed() {
+        if self.group.leader().0 != Leader::Me || self.is_half_changed() {
             return;
         }
         let (members, now) = (self.members(), self.replica.time());
@@ -155,7 +156,12 @@ impl Raft {
         tracing::info!(?voters, "others are to vote");
         let change = ChangeMembers::ReplaceAllVoters(voters);
         // What is left half done is ended by upkeep; what is refused is tried again.
-        match TypeConfig::timeout(END_WITHIN, self.scope(self.raft.change_membership(change, true))).await {
+        match TypeConfig::timeout(
+            END_WITHIN,
+            self.group.scope(self.group.raft.change_membership(change, true)),
+        )
+        .await
+        {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => tracing::info!(%error, "who votes stays as it is for now"),
             Err(_) => tracing::warn!("who votes changes slowly: few voters answer"),
@@ -165,7 +171,7 @@ impl Raft {
     /// Waits until a node has the log: before, it would hold up the others as a voter. One that does not answer at
     /// all is forgotten again, if it is new.
     async fn await_learner(&self, node: NodeId, is_new: bool) -> Result<(), ChangeError> {
-        let metrics = self.raft.metrics();
+        let metrics = self.group.raft.metrics();
         let target = metrics.borrow_watched().last_log_index;
         // Only a leader knows how far it is.
         let is_gone = |metrics: &Metrics| {
@@ -179,16 +185,16 @@ impl Raft {
                 .and_then(|all| all.get(&node.0).copied().flatten())
                 .map(|at| at.index)
         };
-        let heard = self.raft.wait(Some(FIRST_WORD_MAX));
+        let heard = self.group.raft.wait(Some(FIRST_WORD_MAX));
         let heard = heard.metrics(|it| is_gone(it) || matched(it).is_some(), "the node answers").await;
         if heard.is_err() {
             if is_new {
                 let gone = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
-                self.raft.change_membership(gone, true).await.map_err(error)?;
+                self.group.raft.change_membership(gone, true).await.map_err(error)?;
             }
             return Err(ChangeError::Silent(node));
         }
-        let learnt = self.raft.wait(None);
+        let learnt = self.group.raft.wait(None);
         let learnt = learnt.metrics(|it| is_gone(it) || matched(it) >= target, "the node has the log").await;
         learnt.map(drop).map_err(|_| ChangeError::Stopped)
     }
@@ -206,18 +212,18 @@ impl Raft {
                 }
                 if known(node).is_some_and(|member| member.at != Some(at)) {
                     let moved = ChangeMembers::SetNodes(BTreeMap::from([(node.0, place.clone())]));
-                    self.raft.change_membership(moved, true).await.map_err(error)?;
+                    self.group.raft.change_membership(moved, true).await.map_err(error)?;
                 }
                 if known(node).is_some_and(|member| member.is_voter) {
                     // It votes in the change that lets it in, and that is not done yet: until then both majorities count.
                     return if self.is_half_changed() { Err(ChangeError::Busy) } else { Ok(()) };
                 }
-                self.raft.add_learner(node.0, place, false).await.map_err(error)?;
+                self.group.raft.add_learner(node.0, place, false).await.map_err(error)?;
                 self.await_learner(node, known(node).is_none()).await?;
                 // A vote that was free may have gone to another while it learnt.
                 if self.members().iter().filter(|member| member.is_voter).count() < VOTERS_MAX {
                     let voter = ChangeMembers::AddVoterIds(BTreeSet::from([node.0]));
-                    self.raft.change_membership(voter, true).await.map_err(error)?;
+                    self.group.raft.change_membership(voter, true).await.map_err(error)?;
                 }
             }
             // A removal would end that change, too, and whoever was only to lose its vote by it would be a member no more. It is
@@ -232,7 +238,7 @@ impl Raft {
                     true => ChangeMembers::RemoveVoters(ids),
                     false => ChangeMembers::RemoveNodes(ids),
                 };
-                self.raft.change_membership(gone, false).await.map_err(error)?;
+                self.group.raft.change_membership(gone, false).await.map_err(error)?;
             }
         }
         Ok(())

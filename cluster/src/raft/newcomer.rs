@@ -166,7 +166,9 @@ impl Raft {
         {
             return true;
         }
-        if !lock(&newcomer.origin).founders.is_empty() || self.raft.is_initialized().await.unwrap_or(false) {
+        if !lock(&newcomer.origin).founders.is_empty()
+            || self.group.raft.is_initialized().await.unwrap_or(false)
+        {
             newcomer.settled.store(true, Ordering::Relaxed);
             return true;
         }
@@ -180,8 +182,9 @@ impl Raft {
 
     /// Answers a node whose disk is empty.
     pub(super) async fn meet(&self, from: NodeId, disk: u64) -> Option<Answer> {
-        let is_initialized = self.raft.is_initialized().await.ok()?;
-        let has_voted = self.raft.with_raft_state(|state| state.vote_ref().leader_id.term > 0).await.ok()?;
+        let is_initialized = self.group.raft.is_initialized().await.ok()?;
+        let has_voted =
+            self.group.raft.with_raft_state(|state| state.vote_ref().leader_id.term > 0).await.ok()?;
         let origin = lock(&self.newcomer.origin).clone();
         if origin.founders.get(&from.0) == Some(&disk) {
             return Some(Answer::Met(Met::Together(origin.founders)));
@@ -190,9 +193,9 @@ impl Raft {
             return Some(Answer::Met(Met::Empty(origin.disk)));
         }
         let (is_used, next) = self.is_used(from);
-        let (leader, term) = self.leader();
+        let (leader, term) = self.group.leader();
         let leads = leader == Leader::Me && self.replica.term() == term;
-        if is_used && lock(&self.newcomer.lost).insert(from.0, self.exchange.now()).is_none() {
+        if is_used && lock(&self.newcomer.lost).insert(from.0, self.group.exchange.now()).is_none() {
             tracing::warn!(
                 node = from.0,
                 "a node came back with an empty disk and has no vote: `banyan node remove {from} --force`, then give it the \
@@ -216,26 +219,27 @@ impl Raft {
     /// was.
     pub(crate) async fn find_its_place(self, peers: Vec<Peer>, joins: bool) {
         // Whoever waits for the boot finds out why Raft has stopped, if it has.
-        if self.scope(look_back(&self)).await.is_err() || self.newcomer.settled.load(Ordering::Relaxed) {
+        if self.group.scope(look_back(&self)).await.is_err() || self.newcomer.settled.load(Ordering::Relaxed)
+        {
             return;
         }
         let task = self.ask_around(&peers, joins);
-        if let Err(error) = self.scope(task).await {
+        if let Err(error) = self.group.scope(task).await {
             // Whoever waits for the boot finds out why Raft has stopped, if that is it.
             self.newcomer.waiting.say(format!("this node can't take part: {error}"));
         }
     }
 
     async fn ask_around(&self, peers: &[Peer], joins: bool) -> Result<(), Stopped> {
-        let began = self.exchange.now();
+        let began = self.group.exchange.now();
         let others: BTreeSet<u64> = peers.iter().map(|it| it.node).filter(|it| *it != self.node.0).collect();
         let mut answers = BTreeMap::new();
         loop {
-            if self.raft.is_initialized().await.map_err(|error| Stopped::new(&error))? {
+            if self.group.raft.is_initialized().await.map_err(|error| Stopped::new(&error))? {
                 self.newcomer.waiting.say(String::new());
                 return Ok(());
             }
-            let founders = self.founders(&others, &answers, joins, self.exchange.now().since(began));
+            let founders = self.founders(&others, &answers, joins, self.group.exchange.now().since(began));
             if let Some(founders) = founders {
                 return self.found(peers, founders).await;
             }
@@ -245,7 +249,7 @@ impl Raft {
             self.newcomer.welcome.store(answers.values().any(Met::feeds), Ordering::Relaxed);
             let is_known = answers.values().any(|it| matches!(it, Met::Cluster { .. }));
             let rest = if is_known { REST_LONG } else { REST };
-            self.exchange.sleep_until(self.exchange.now() + rest).await;
+            self.group.exchange.sleep_until(self.group.exchange.now() + rest).await;
         }
     }
 
@@ -253,7 +257,7 @@ impl Raft {
     async fn ask(&self, whom: Vec<u64>) -> BTreeMap<u64, Met> {
         let disk = lock(&self.newcomer.origin).disk;
         let asked = whom.into_iter().map(|node| async move {
-            let answer = self.exchange.open(node).once(Purpose::Raft, Request::Meet(disk));
+            let answer = self.group.exchange.open(node).once(Purpose::Raft, Request::Meet(disk));
             match TypeConfig::timeout(ANSWER_WITHIN, answer).await {
                 Ok(Some(Answer::Met(met))) => Some((node, met)),
                 _ => None,
@@ -309,7 +313,7 @@ impl Raft {
                 peers.iter().map(|peer| (peer.node, types::Place { at: Some(peer.at) })).collect();
             members.entry(self.node.0).or_insert(types::Place { at: None });
             tracing::info!(nodes = ?members.keys().collect::<Vec<_>>(), "all disks are empty: a cluster is founded");
-            self.raft.initialize(members).await.map_err(|error| Stopped::new(&error))?;
+            self.group.raft.initialize(members).await.map_err(|error| Stopped::new(&error))?;
         }
         Ok(())
     }

@@ -26,6 +26,7 @@ use super::{Raft, store, witness};
 use crate::cluster::{OpenError, Seams};
 use crate::codec;
 use crate::log::{Log, perform, read_file};
+use crate::shard::ShardId;
 use crate::state::State;
 
 /// What is asked of a node that runs.
@@ -103,7 +104,7 @@ impl Repair {
         let frames = seams.frames.clone().ok_or(RepairError::Empty)?;
         let log = Log::open(seams.disk.clone(), seams.clock.clone(), segment_len, chance.next_u64());
         let log = log.await.map_err(|error| OpenError::from(super::RaftError::Log(error)))?;
-        let found = newest(&*seams.disk).map_err(OpenError::from)?;
+        let found = newest(&*seams.disk, State::from_snapshot).map_err(OpenError::from)?;
         let (mut state, mut label) = found.map(|(state, label, _)| (state, label)).unwrap_or_default();
         read_on(&log, &mut state, &mut label)?;
         if label.last.is_none() {
@@ -117,7 +118,7 @@ impl Repair {
         frames.set_open(true);
         frames.set_peers(&peers);
         let (clock, spawn) = (seams.clock.clone(), seams.spawn.clone());
-        let exchange = Exchange::new(Some(frames.clone()), clock, spawn, chance.next_u64());
+        let exchange = Exchange::new(ShardId::MAIN, Some(frames.clone()), clock, spawn, chance.next_u64());
         let (committed, purged) =
             (log.committed().map_or(0, |at| at.index), log.purged().map_or(0, |at| at.index));
         let there = Vec::new();
@@ -201,7 +202,7 @@ impl Repair {
              Nodes {gone} must never start again with the disks that they had.{further}",
             node = self.node,
             known = self.committed,
-            calls = self.state.calls().len(),
+            calls = self.state.census().all(),
             trunks = self.state.resources().trunks.len(),
         ))
     }
@@ -286,11 +287,11 @@ pub(super) async fn tell(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Option<
         Inquiry::Snapshot { index, exact, at } => (index, exact, at),
         Inquiry::Kept => return Some(Answer::Told(witness::remember(raft, from))),
         Inquiry::Reach => {
-            let last = raft.raft.with_raft_state(|state| state.log_ids.last().map(|at| at.index));
+            let last = raft.group.raft.with_raft_state(|state| state.log_ids.last().map(|at| at.index));
             return Some(Answer::Told(Reply::Reach(last.await.ok()?)));
         }
     };
-    let snapshot = raft.raft.get_snapshot().await.ok()?;
+    let snapshot = raft.group.raft.get_snapshot().await.ok()?;
     let there = snapshot.and_then(|it| Some((it.meta.last_log_id?.index, it.snapshot.name)));
     match there.filter(|(of, _)| if exact { *of == index } else { *of >= index }) {
         Some((index, name)) => {
@@ -301,7 +302,7 @@ pub(super) async fn tell(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Option<
         }
         None => {
             // It is there when it is asked for again.
-            raft.raft.trigger().snapshot().await.ok()?;
+            raft.group.raft.trigger().snapshot().await.ok()?;
             None
         }
     }

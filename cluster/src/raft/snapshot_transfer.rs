@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::exchange::Exchange;
 use super::frame::{Answer, Request};
-use super::machine::{Machine, SnapshotFile, unpack};
+use super::machine::{Machine, Replicated, SnapshotFile, unpack};
 use super::types::TypeConfig;
 use crate::log::perform;
 
@@ -83,6 +83,7 @@ pub(super) async fn send(
 /// Where a snapshot arrives.
 #[derive(Clone)]
 pub(super) struct Inbox {
+    into: Arc<dyn Replicated>,
     disk: Arc<dyn Disk>,
     coming: Arc<Mutex<Option<Coming>>>,
 }
@@ -95,8 +96,8 @@ struct Coming {
 }
 
 impl Inbox {
-    pub(super) fn new(disk: Arc<dyn Disk>) -> Inbox {
-        Inbox { disk, coming: Arc::default() }
+    pub(super) fn new(disk: Arc<dyn Disk>, into: Arc<dyn Replicated>) -> Inbox {
+        Inbox { into, disk, coming: Arc::default() }
     }
 
     /// Takes a chunk; gives how much has come.
@@ -134,15 +135,15 @@ impl Inbox {
         if coming.have != transfer.len {
             return Some(Answer::Received(coming.have));
         }
-        let state = match unpack(&*self.disk, FILE) {
-            Ok(state) => state,
+        let install = match unpack(&self.into, &*self.disk, FILE) {
+            Ok(install) => install,
             Err(error) => {
                 tracing::warn!(%from, %error, "a snapshot came damaged");
                 *self.coming.lock().unwrap_or_else(PoisonError::into_inner) = None;
                 return Some(Answer::Received(0));
             }
         };
-        let snapshot = SnapshotFile { name: FILE.into(), unpacked: Some(Arc::new(state)) };
+        let snapshot = SnapshotFile { name: FILE.into(), unpacked: Some(install) };
         let installed = raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
         *self.coming.lock().unwrap_or_else(PoisonError::into_inner) = None;
         installed.ok().map(Answer::Installed)

@@ -193,11 +193,7 @@ pub(super) type Payload = EntryPayload<Entry, u64, Place>;
 /// How many things an entry holds, none larger than a call's INVITE.
 pub(super) fn weigh(payload: &Payload) -> usize {
     let EntryPayload::Normal(entry) = payload else { return 1 };
-    let weight = |command: &Command| match command {
-        Command::PutResources(set) => set.len().max(1),
-        _ => 1,
-    };
-    entry.0.batch.commands.iter().map(weight).sum::<usize>().max(1)
+    entry.0.batch.commands.iter().map(Command::weight).sum::<usize>().max(1)
 }
 
 fn encode(payload: &Payload, out: &mut Vec<u8>) {

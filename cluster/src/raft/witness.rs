@@ -77,14 +77,14 @@ pub(crate) fn tell_kept(raft: &Raft, upto: u64) {
     let voters = raft.members().into_iter().filter(|it| it.is_voter && it.node != raft.node);
     for voter in voters {
         // Lost, it is said again soon.
-        raft.exchange.send(voter.node.0, Purpose::Raft, &Frame::Kept(upto));
+        raft.group.exchange.send(voter.node.0, Purpose::Raft, &Frame::Kept(upto));
     }
 }
 
 /// What this node remembers of another's disk.
 pub(super) fn remember(raft: &Raft, of: NodeId) -> Reply {
     let kept = raft.witness.kept.lock().unwrap_or_else(PoisonError::into_inner).get(&of.0).copied();
-    let (leader, term) = raft.leader();
+    let (leader, term) = raft.group.leader();
     let leads = leader == Leader::Me;
     let matched = raft.members().into_iter().find(|member| leads && member.node == of);
     let matched = matched.and_then(|member| member.matched).unwrap_or_default();
@@ -96,14 +96,14 @@ pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
     if raft.witness.has_asked() {
         return Ok(());
     }
-    let own = raft.raft.with_raft_state(|state| {
+    let own = raft.group.raft.with_raft_state(|state| {
         let last = state.log_ids.last().map_or(0, |at| at.index);
         let voters = state.membership_state.effective().voter_ids().collect::<BTreeSet<_>>();
         (last, state.vote_ref().leader_id.term, voters)
     });
     let (has, own_term, mut others) = own.await.map_err(|error| Stopped::new(&error))?;
     others.remove(&raft.node.0);
-    let began = raft.exchange.now();
+    let began = raft.group.exchange.now();
     loop {
         let (mut is_led, mut heard) = (false, 0);
         for (by, (upto, matched, term, leads)) in ask_what_was_kept(raft, &others).await {
@@ -115,21 +115,21 @@ pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
             is_led |= leads;
             heard += 1;
         }
-        let waited = raft.exchange.now().since(began);
+        let waited = raft.group.exchange.now().since(began);
         let is_enough = (heard + 1) * 2 > others.len() + 1 && (is_led || waited >= REST_MAX);
         if heard == others.len() || is_enough || waited >= WAIT_MAX {
             break;
         }
-        raft.exchange.sleep_until(raft.exchange.now() + AGAIN).await;
+        raft.group.exchange.sleep_until(raft.group.exchange.now() + AGAIN).await;
     }
     raft.witness.has_asked.store(true, Ordering::Relaxed);
-    raft.raft.runtime_config().elect(true);
+    raft.group.raft.runtime_config().elect(true);
     Ok(())
 }
 
 async fn ask_what_was_kept(raft: &Raft, others: &BTreeSet<u64>) -> Vec<(NodeId, (u64, u64, u64, bool))> {
     let asked = others.iter().map(|node| async move {
-        let answer = raft.exchange.open(*node).once(Purpose::Raft, Request::Inquire(Inquiry::Kept));
+        let answer = raft.group.exchange.open(*node).once(Purpose::Raft, Request::Inquire(Inquiry::Kept));
         match TypeConfig::timeout(ANSWER_WITHIN, answer).await {
             Ok(Some(Answer::Told(Reply::Kept { upto, matched, term, leads }))) => {
                 Some((NodeId(*node), (upto, matched, term, leads)))

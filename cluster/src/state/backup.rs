@@ -127,7 +127,7 @@ impl State {
 
     /// A cluster without resources, and so without calls, becomes what the backup says.
     pub(super) fn restore(&mut self, backup: &Restore, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        if !self.resources.is_empty() || !self.calls.is_empty() {
+        if !self.resources.is_empty() || self.census.all() > 0 {
             return Err(Refused::NotEmpty);
         }
         let before = self.resources.version;

@@ -4,6 +4,7 @@
 //! When its record is made, what it cost is taken, and the rest is free again: both in one step, and once.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use call::{CallId, Cdr, Limited, LimitedBy};
 use machine::ClusterTime;
@@ -146,6 +147,72 @@ impl Balances {
         Ok(())
     }
 
+    /// The same for a call that a shard has let in. If prices have changed meanwhile and there is none, it ends at its answer.
+    pub(super) fn reserve_late(
+        &mut self,
+        call: CallId,
+        trunk: &Name,
+        rated: Rated<'_>,
+        resources: &Resources,
+    ) {
+        if self.reserve(call, trunk, rated, None, resources).is_err() {
+            self.set_aside_for_no_time(call, trunk, rated, Money(0), resources);
+        }
+    }
+
+    /// Sets so much aside for calls of `trunk` that a shard may let in, in place of what that loan had.
+    pub(super) fn hold(&mut self, account: CallId, trunk: &Name, money: Money, resources: &Resources) {
+        self.give_back(account);
+        let money = Money(money.0.min(self.free_for(trunk, resources).map_or(0, |free| free.0)));
+        if money.0 > 0 {
+            let nobody = Rated { direction: trunk::Direction::Out, to: "", lasted_ms: None };
+            self.set_aside_for_no_time(account, trunk, nobody, money, resources);
+        }
+    }
+
+    fn set_aside_for_no_time(
+        &mut self,
+        call: CallId,
+        trunk: &Name,
+        rated: Rated<'_>,
+        cost: Money,
+        resources: &Resources,
+    ) {
+        let Some(payer) = Payer::of(trunk, resources) else { return };
+        let currency = &payer.tariff.currency;
+        if self.all.get(payer.tenant).is_none_or(|it| it.takes(currency)) {
+            let (tenant, trunk, to) = (payer.tenant.clone(), trunk.clone(), rated.to.to_owned());
+            let covered = Covered { seconds: 0, cost };
+            self.set_aside(
+                call,
+                Reserve { tenant, trunk, direction: rated.direction, to, covered, answered: None },
+                currency,
+            );
+        }
+    }
+
+    /// What is set aside for a new call of a trunk where there is plenty; nothing if its price is not known.
+    pub(super) fn first_minute(
+        &self,
+        trunk: &Name,
+        rated: Rated<'_>,
+        resources: &Resources,
+    ) -> Option<Money> {
+        let Some(Payer { tenant, tariff, .. }) = Payer::of(trunk, resources) else { return Some(Money(0)) };
+        match tariff.rate(rated) {
+            Charged::Nobody => Some(Money(0)),
+            Charged::By(rate) if self.all.get(tenant).is_none_or(|it| it.takes(&tariff.currency)) => {
+                Some(tariff.covers(rate, AHEAD_S, Money(u64::MAX))?.cost)
+            }
+            Charged::By(_) | Charged::Unknown => None,
+        }
+    }
+
+    /// What the calls of a trunk may cost yet; nothing where money does not limit them.
+    pub(super) fn free_for(&self, trunk: &Name, resources: &Resources) -> Option<Money> {
+        Payer::of(trunk, resources).map(|payer| self.free(payer.tenant, payer.credit))
+    }
+
     /// From now on the call costs something.
     pub(super) fn answered(&mut self, call: CallId, at: ClusterTime) {
         for id in [call, call.forwarded()] {
@@ -200,13 +267,17 @@ impl Balances {
 
     /// Takes what a call has cost by its record. Beyond what was set aside for it only what is free is taken, and the record
     /// says so: what a call lasts because a node died is at nobody's expense.
-    pub(super) fn settle(&mut self, cdr: &mut Cdr, resources: &Resources) {
+    pub(super) fn settle(&mut self, cdr: &mut Arc<Cdr>, resources: &Resources) {
         let reserve = if planted("money-kept-aside") && cdr.sip_status == 487 {
             self.reserves.get(&cdr.id).cloned()
         } else {
             self.give_back(cdr.id)
         };
         let set_aside = reserve.map_or(0, |reserve| reserve.covered.cost.0);
+        if cdr.price.is_none() {
+            return;
+        }
+        let cdr = Arc::make_mut(cdr);
         let Some(price) = &mut cdr.price else { return };
         let Some(cost) = price.amount.filter(|cost| cost.0 > 0) else { return };
         let Some(payer) = cdr.trunk.as_ref().and_then(|trunk| Payer::of(trunk, resources)) else { return };

@@ -185,6 +185,10 @@ impl State {
 
     /// Makes a use of a nonce; false if it was made before.
     pub(super) fn take_proof(&mut self, proof: &auth::Use) -> bool {
+        if super::escrow::borrower(self, proof).is_some() {
+            return false;
+        }
+
         let taken = self.proofs.take(proof, self.time);
         if taken {
             let mut mixer = Mixer::new(b'p');

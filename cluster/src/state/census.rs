@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use call::{CallRecord, HomeId, Phase};
+use call::HomeId;
 use trunk::Name;
+
+use super::LiveCall;
 
 /// The live calls in numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,6 +17,11 @@ pub struct Census {
 }
 
 impl Census {
+    /// How many calls there are.
+    pub fn all(&self) -> usize {
+        self.by_home.values().sum()
+    }
+
     /// How many calls a home has.
     pub fn of_home(&self, home: HomeId) -> usize {
         self.by_home.get(&home).copied().unwrap_or(0)
@@ -31,20 +38,20 @@ impl Census {
     }
 
     /// A call counts, as it is.
-    pub(super) fn add(&mut self, record: &CallRecord) {
-        *self.by_home.entry(record.home).or_default() += 1;
-        *self.by_tenant.entry(tenant_of(record)).or_default() += 1;
+    pub(super) fn add(&mut self, call: LiveCall<'_>) {
+        *self.by_home.entry(call.home()).or_default() += 1;
+        *self.by_tenant.entry(tenant_of(call)).or_default() += 1;
     }
 
     /// A call counts no more, as it was.
-    pub(super) fn remove(&mut self, record: &CallRecord) {
-        lower(&mut self.by_home, &record.home);
-        lower(&mut self.by_tenant, &tenant_of(record));
+    pub(super) fn remove(&mut self, call: LiveCall<'_>) {
+        lower(&mut self.by_home, &call.home());
+        lower(&mut self.by_tenant, &tenant_of(call));
     }
 }
 
-fn tenant_of(record: &CallRecord) -> (Option<Name>, bool) {
-    (record.admit.plan.tenant.clone(), matches!(record.phase, Phase::Answered { .. }))
+fn tenant_of(call: LiveCall<'_>) -> (Option<Name>, bool) {
+    (call.tenant().cloned(), call.answered_at().is_some())
 }
 
 fn lower<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {

@@ -16,7 +16,7 @@ use trunk::Name;
 
 use super::digest;
 use super::placement::{Adopter, Place};
-use super::{Delta, State};
+use super::{Delta, LiveCall, State};
 use crate::command::{Boot, FloatingHome, Held, Refused};
 
 /// The version of `apply` from which `Return` gives a node that serves its own address back.
@@ -214,9 +214,9 @@ impl State {
             let (to, epoch) = (to.home, to.epoch);
             if let Some(record) = self.calls.get_mut(&call) {
                 let before = digest::of_call(record);
-                self.census.remove(record);
+                self.census.remove(LiveCall::Whole(record));
                 Arc::make_mut(record).adopt(to, epoch);
-                self.census.add(record);
+                self.census.add(LiveCall::Whole(record));
                 let after = digest::of_call(record);
                 self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
                 deltas.push(Delta::Adopted { record: record.clone(), from });
@@ -231,8 +231,10 @@ impl State {
             HomeKind::Floating(spec) => !self.nodes.values().any(|node| node.floating.contains(&spec.name)),
         };
         let unwanted = self.homes.iter().filter(|(_, home)| home.holder.is_none() && unwanted(home));
-        let unwanted: Vec<HomeId> =
-            unwanted.map(|(id, _)| *id).filter(|home| !self.has_calls(*home)).collect();
+        let unwanted: Vec<HomeId> = unwanted
+            .map(|(id, _)| *id)
+            .filter(|home| !self.has_calls(*home) && self.shards.claimed_at(*home).is_none())
+            .collect();
         unwanted.into_iter().for_each(|home| self.set_home(home, None));
     }
 
@@ -260,6 +262,9 @@ impl State {
         let moved_at = if from == to { home.moved_at } else { self.time };
         let home = Home { holder: to, epoch, moved_at, ..home.clone() };
         self.set_home(id, Some(home));
+        if from.is_some_and(|from| self.shards.claim(id, from, epoch, self.time)) {
+            deltas.push(Delta::Shards);
+        }
         if from != to {
             deltas.push(Delta::HomeMoved { home: id, from, to, epoch });
         }

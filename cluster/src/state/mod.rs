@@ -13,15 +13,20 @@ mod census;
 mod certificate;
 mod digest;
 mod enrolments;
+mod escrow;
 mod health;
 mod homes;
 mod invites;
+mod ledger;
+mod live;
 mod nodes;
 mod nonce_uses;
 mod placement;
+mod shards;
 mod sinks;
 mod slots;
 mod snapshot;
+mod step;
 mod windows;
 
 use std::collections::BTreeMap;
@@ -36,17 +41,23 @@ use trunk::{ApplyError, Kind, Name, Resource, Resources, Scope, Settings, Side};
 use crate::access::{Deed, Token};
 use crate::balance::Balance;
 use crate::certificate::SharedCertificate;
+use crate::shard::Outline;
 use crate::sink::SinkProgress;
 
 pub use backup::Restore;
 pub use census::Census;
+pub(crate) use escrow::{first_tokens, is_recalling, may_admit, overdue};
 pub use homes::{Home, HomeKind};
+pub(crate) use ledger::is_orphan;
+pub use live::{LiveCall, LiveCalls};
 pub use nodes::Node;
+pub(crate) use nonce_uses::NonceUses;
+pub use shards::{Shard, Shards};
 pub use snapshot::SnapshotError;
 
 /// The newest meaning of commands that this program knows: what [`State::apply_version`] may become. A change
 /// of what a command does branches on the state's version and raises this one.
-pub const APPLY_VERSION: u32 = 9;
+pub const APPLY_VERSION: u32 = 10;
 
 /// The first version in which a refused INVITE leaves room for another of the same Call-ID and CSeq, and an attempt that no
 /// other follows has its own end.
@@ -105,6 +116,9 @@ pub struct State {
     /// Which node lived each incarnation; the last is the newest.
     incarnations: BTreeMap<Incarnation, NodeId>,
     calls: OrdMap<CallId, Arc<CallRecord>>,
+    /// The calls that shards keep.
+    outlines: OrdMap<CallId, Arc<Outline>>,
+    shards: Shards,
     census: Census,
     slots: slots::Slots,
     windows: BTreeMap<Name, windows::Windows>,
@@ -135,6 +149,12 @@ pub struct State {
 pub enum Delta {
     /// A call was admitted or changed.
     Call(Arc<CallRecord>),
+    /// A call of a shard was admitted or answered.
+    Outlined(Arc<Outline>),
+    /// A call has come from a shard, since its home has changed hands.
+    HandedOver(Arc<CallRecord>),
+    /// Something about shards that some node waits for: one is new or gone, has an order, or has answered one.
+    Shards,
     /// A call is over: what was known of it last.
     CallEnded(Arc<CallRecord>),
     /// A CDR was made, with its number.
@@ -195,12 +215,37 @@ impl State {
         &self.resources
     }
 
-    /// A live call.
+    /// The shards.
+    pub fn shards(&self) -> &Shards {
+        &self.shards
+    }
+
+    /// Whether this version of commands knows shards.
+    pub fn knows_shards(&self) -> bool {
+        self.apply_version >= shards::SINCE
+    }
+
+    /// The live calls of all groups.
+    pub fn live(&self) -> LiveCalls {
+        LiveCalls { records: self.calls.clone(), outlines: self.outlines.clone() }
+    }
+
+    /// One of them.
+    pub fn live_call(&self, id: CallId) -> Option<LiveCall<'_>> {
+        self.call(id).map(|it| LiveCall::Whole(it)).or_else(|| self.outline(id).map(LiveCall::Outlined))
+    }
+
+    /// A call that a shard keeps.
+    pub fn outline(&self, id: CallId) -> Option<&Outline> {
+        self.outlines.get(&id).map(|it| &**it)
+    }
+
+    /// A call that the main group keeps.
     pub fn call(&self, id: CallId) -> Option<&Arc<CallRecord>> {
         self.calls.get(&id)
     }
 
-    /// The live calls, oldest first within an incarnation.
+    /// The calls that the main group keeps, oldest first within an incarnation.
     pub fn calls(&self) -> impl ExactSizeIterator<Item = &Arc<CallRecord>> + DoubleEndedIterator {
         self.calls.values()
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use call::{Incarnation, NodeId};
+use call::{HomeId, Incarnation, NodeId};
 use machine::ClusterTime;
 use machine::museum::planted;
 use serde::{Deserialize, Serialize};
@@ -252,11 +252,14 @@ impl State {
             return Err(Refused::HoldsHomes(id));
         }
         self.settle(deltas);
-        let stuck = self.homes.iter().find(|(home, state)| state.is_fixed_of(id) && self.has_calls(**home));
+        // Calls that a shard has yet to hand over find a home when they come.
+        let has_calls = |home: HomeId| self.calls.values().any(|record| record.home == home);
+        let stuck = self.homes.iter().find(|(home, state)| state.is_fixed_of(id) && has_calls(**home));
         if let Some((home, _)) = stuck {
             return Err(Refused::NoTaker(*home));
         }
         self.set_node(id, None);
+        self.shards.forget(id, |node| self.nodes.contains_key(node), self.time);
         deltas.push(Delta::Removed(id));
         self.forget_homes();
         // One disk fewer counts.

@@ -8,8 +8,8 @@ use machine::ClusterTime;
 use serde::{Deserialize, Serialize};
 
 /// The uses that were made.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct NonceUses {
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NonceUses {
     /// By the nonce's time and number.
     used: BTreeMap<(ClusterTime, u64), Counts>,
     /// Nonces up to this time can't be used: what was used of them may be forgotten.
@@ -17,7 +17,7 @@ pub(super) struct NonceUses {
 }
 
 /// The counts that a nonce was used with: the highest, and which of the 64 below it.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Counts {
     top: u32,
     below: u64,
@@ -25,7 +25,7 @@ struct Counts {
 
 impl NonceUses {
     /// Makes a use; false if it was made before, or can't be told any more.
-    pub(super) fn take(&mut self, proof: &Use, now: ClusterTime) -> bool {
+    pub(crate) fn take(&mut self, proof: &Use, now: ClusterTime) -> bool {
         if !self.is_free(proof, now) {
             return false;
         }
@@ -44,6 +44,11 @@ impl NonceUses {
         true
     }
 
+    /// Whether its nonce was used, with whichever count.
+    pub(super) fn knows(&self, proof: &Use) -> bool {
+        self.used.contains_key(&(proof.issued, proof.salt))
+    }
+
     /// Whether a use could be made now.
     pub(super) fn is_free(&self, proof: &Use, now: ClusterTime) -> bool {
         if proof.is_stale(now) || self.floor.is_some_and(|floor| proof.issued <= floor) {
@@ -53,7 +58,7 @@ impl NonceUses {
     }
 
     /// Forgets nonces that are too old to be used.
-    pub(super) fn forget(&mut self, now: ClusterTime) {
+    pub(crate) fn forget(&mut self, now: ClusterTime) {
         while let Some(first) = self.used.first_entry() {
             let (issued, salt) = *first.key();
             if !(Use { issued, salt, nc: 0 }).is_stale(now) {

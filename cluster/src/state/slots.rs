@@ -27,6 +27,7 @@ impl Slots {
         resources: &Resources,
         wanted: &'a [Slot],
         held: &[Slot],
+        lent: impl Fn(&Scope) -> u32,
     ) -> Option<(&'a Slot, u32)> {
         wanted.iter().find_map(|slot| {
             let mut limit = limit(resources, &slot.scope)?;
@@ -38,7 +39,7 @@ impl Slots {
             }
             let mine = held.iter().filter(|own| own.scope == slot.scope).count();
             let then = wanted.iter().filter(|other| other.scope == slot.scope).count();
-            let others = self.used(&slot.scope) - mine;
+            let others = self.used(&slot.scope) - mine + lent(&slot.scope) as usize;
             // Of two in one scope the one that is new says who finds it full: the caller's side, or the callee's.
             (then > mine && !held.contains(slot) && others + then > limit as usize).then_some((slot, limit))
         })

@@ -1,9 +1,10 @@
 //! Snapshots: the state in chunks, each with its CRC32C, made from a copy of the maps while calls go on.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use call::{CallId, CallRecord, Cdr, HomeId, Incarnation, IvrState, Mark, NodeId};
+use call::{CallId, CallRecord, Cdr, HomeId, Incarnation, InviteKey, IvrState, Mark, NodeId};
 use machine::ClusterTime;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -11,11 +12,12 @@ use trunk::{Name, Price, Resources, Route, Sink};
 
 use super::digest::{self, Mixer};
 use super::{
-    APPLY_VERSION, Home, Node, State, access, balances, bindings, cdrs, certificate, enrolments, health,
-    invites, nonce_uses, sinks, windows,
+    APPLY_VERSION, Home, LiveCall, Node, Shards, State, access, balances, bindings, cdrs, certificate,
+    enrolments, health, invites, nonce_uses, sinks, windows,
 };
-use crate::codec;
 use crate::command::Seat;
+use crate::sections;
+use crate::shard::Outline;
 
 /// Why a snapshot can't be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -75,6 +77,10 @@ enum Section {
     Certificate(Box<certificate::Certificate>),
     /// Of a node, which stands before it. Not written where nothing is said, as before version 9.
     Seat(NodeId, Seat),
+    /// Not written where no node ever wanted any, as before version 10.
+    Shards(Box<Shards>),
+    /// A call that a shard has.
+    Outline(Arc<Outline>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -136,15 +142,15 @@ impl State {
             .chain(access.map(Box::new).map(Section::Access))
             .chain(certificate.map(Box::new).map(Section::Certificate))
             .chain(seats)
+            .chain(Some(self.shards).filter(|it| *it != Shards::default()).map(Box::new).map(Section::Shards))
             .chain(sinks)
             .chain(routes.map(Section::Routes))
             .chain(self.calls.into_iter().flat_map(|(_, record)| sections_of(record)))
+            .chain(self.outlines.into_iter().map(|(_, outline)| Section::Outline(outline)))
             .chain(cdrs)
             .chain(finished)
             .chain(std::iter::once(Section::End));
-        let mut first = vec![codec::VERSION];
-        first.splice(0..0, *MAGIC);
-        std::iter::once(first).chain(Chunks { sections: Box::new(sections) })
+        sections::write(MAGIC, sections)
     }
 
     /// Reads a snapshot and its label. Any bytes may be given.
@@ -152,70 +158,49 @@ impl State {
     /// # Errors
     /// The bytes are not a whole snapshot.
     pub fn from_snapshot(bytes: &[u8]) -> Result<(Vec<u8>, State), SnapshotError> {
-        let rest = bytes.strip_prefix(MAGIC).ok_or(SnapshotError::Magic)?;
-        match rest.first() {
-            Some(&codec::VERSION) => {}
-            Some(version) => return Err(SnapshotError::Version(*version)),
-            None => return Err(SnapshotError::Short),
-        }
-        let (mut at, mut label, mut state, mut digest) = (MAGIC.len() + 1, None, State::default(), 0);
-        loop {
-            let damaged = SnapshotError::Damaged(at as u64);
-            let Some(header) = bytes.get(at..at + 8) else { return Err(SnapshotError::Short) };
-            let (len, crc) = header.split_at(4);
-            let len = u32::from_le_bytes(len.try_into().map_err(|_| damaged)?) as usize;
-            let crc = u32::from_le_bytes(crc.try_into().map_err(|_| damaged)?);
-            let Some(mut chunk) = bytes.get(at + 8..at + 8 + len) else { return Err(SnapshotError::Short) };
-            if crc32c::crc32c(chunk) != crc {
-                return Err(damaged);
-            }
-            while !chunk.is_empty() {
-                let (section, used) = codec::decode_prefix(chunk).map_err(|_| damaged)?;
-                chunk = chunk.get(used..).unwrap_or_default();
-                match section {
-                    Section::Head(head) => {
-                        if head.apply_version > APPLY_VERSION {
-                            return Err(SnapshotError::ApplyVersion(head.apply_version));
-                        }
-                        digest = head.digest;
-                        label = Some(state.take_head(*head));
+        let (mut label, mut state, mut digest) = (None, State::default(), 0);
+        let label = sections::read(MAGIC, bytes, |section, damaged| {
+            match section {
+                Section::Head(head) => {
+                    if head.apply_version > APPLY_VERSION {
+                        return Err(SnapshotError::ApplyVersion(head.apply_version));
                     }
-                    Section::Call(record) => state.take_call(record).ok_or(damaged)?,
-                    Section::Cdr(number, cdr) => state.cdrs.restore(number, cdr),
-                    Section::Price(number, price) => state.cdrs.price(number, price).ok_or(damaged)?,
-                    Section::Invite(until, dialog, it) => state.invites.restore(until, dialog, it),
-                    Section::Marks(call, marks) => {
-                        let record = state.calls.get_mut(&call).ok_or(damaged)?;
-                        Arc::make_mut(record).marks = marks;
-                    }
-                    Section::Ivr(call, ivr) => {
-                        let record = state.calls.get_mut(&call).ok_or(damaged)?;
-                        Arc::make_mut(record).ivr = Some(ivr);
-                    }
-                    Section::Enrolments(enrolments) => state.enrolments = *enrolments,
-                    Section::Ways(ways) => state.enrolments.lead(ways).ok_or(damaged)?,
-                    Section::Health(health) => state.health = *health,
-                    Section::Balances(balances) => state.balances = *balances,
-                    Section::Access(access) => state.access = *access,
-                    Section::Certificate(certificate) => state.certificate = *certificate,
-                    Section::Sinks(all, progress) => {
-                        let named = all.into_iter().map(|sink| (sink.name.clone(), sink));
-                        Arc::make_mut(&mut state.resources).sinks = named.collect();
-                        state.sinks = *progress;
-                    }
-                    Section::Routes(all) => Arc::make_mut(&mut state.resources).set_routes(all),
-                    Section::Seat(node, seat) => state.seat(node, seat).map_err(|_| damaged)?,
-                    Section::End => {
-                        state.digest = digest.wrapping_sub(state.kept_apart());
-                        return match label {
-                            Some(label) if chunk.is_empty() => Ok((label, state)),
-                            _ => Err(damaged),
-                        };
-                    }
+                    digest = head.digest;
+                    label = Some(state.take_head(*head));
                 }
+                Section::Call(record) => state.take_call(record).ok_or(damaged)?,
+                Section::Cdr(number, cdr) => state.cdrs.restore(number, cdr),
+                Section::Price(number, price) => state.cdrs.price(number, price).ok_or(damaged)?,
+                Section::Invite(until, dialog, it) => state.invites.restore(until, dialog, it),
+                Section::Marks(call, marks) => {
+                    let record = state.calls.get_mut(&call).ok_or(damaged)?;
+                    Arc::make_mut(record).marks = marks;
+                }
+                Section::Ivr(call, ivr) => {
+                    let record = state.calls.get_mut(&call).ok_or(damaged)?;
+                    Arc::make_mut(record).ivr = Some(ivr);
+                }
+                Section::Enrolments(enrolments) => state.enrolments = *enrolments,
+                Section::Ways(ways) => state.enrolments.lead(ways).ok_or(damaged)?,
+                Section::Health(health) => state.health = *health,
+                Section::Balances(balances) => state.balances = *balances,
+                Section::Access(access) => state.access = *access,
+                Section::Certificate(certificate) => state.certificate = *certificate,
+                Section::Sinks(all, progress) => {
+                    let named = all.into_iter().map(|sink| (sink.name.clone(), sink));
+                    Arc::make_mut(&mut state.resources).sinks = named.collect();
+                    state.sinks = *progress;
+                }
+                Section::Routes(all) => Arc::make_mut(&mut state.resources).set_routes(all),
+                Section::Seat(node, seat) => state.seat(node, seat).map_err(|_| damaged)?,
+                Section::Shards(shards) => state.shards = *shards,
+                Section::Outline(outline) => state.take_outline(outline).ok_or(damaged)?,
+                Section::End => return label.take().map(ControlFlow::Break).ok_or(damaged),
             }
-            at += 8 + len;
-        }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        state.digest = digest.wrapping_sub(state.kept_apart());
+        Ok((label, state))
     }
 
     /// The digest of every byte of the state: what a snapshot of it would hold.
@@ -242,14 +227,25 @@ impl State {
     }
 
     fn take_call(&mut self, record: Arc<CallRecord>) -> Option<()> {
-        let slots: BTreeSet<_> = record.slots.iter().map(|slot| (&slot.scope, slot.side)).collect();
-        if self.calls.contains_key(&record.id) || slots.len() != record.slots.len() {
+        self.take_live(LiveCall::Whole(&record), &record.admit.key)?;
+        self.calls.insert(record.id, record);
+        Some(())
+    }
+
+    fn take_outline(&mut self, outline: Arc<Outline>) -> Option<()> {
+        self.take_live(LiveCall::Outlined(&outline), &outline.key)?;
+        self.outlines.insert(outline.id, outline);
+        Some(())
+    }
+
+    fn take_live(&mut self, call: LiveCall<'_>, key: &InviteKey) -> Option<()> {
+        let slots: BTreeSet<_> = call.slots().iter().collect();
+        if self.live_call(call.id()).is_some() || slots.len() != call.slots().len() {
             return None;
         }
-        self.slots.take(record.id, &record.slots);
-        self.invites.decide(&record.admit.key, record.id, None);
-        self.census.add(&record);
-        self.calls.insert(record.id, record);
+        self.slots.take(call.id(), call.slots());
+        self.invites.decide(key, call.id(), None);
+        self.census.add(call);
         Some(())
     }
 
@@ -264,11 +260,12 @@ impl State {
     pub fn is_consistent(&self) -> bool {
         let mut slots = super::slots::Slots::default();
         let mut census = super::Census::default();
-        for record in self.calls.values() {
-            slots.take(record.id, &record.slots);
-            census.add(record);
+        let live = self.live();
+        for call in live.iter() {
+            slots.take(call.id(), call.slots());
+            census.add(call);
         }
-        let held = self.calls.values().map(|record| record.slots.len()).sum::<usize>();
+        let held = live.iter().map(|call| call.slots().len()).sum::<usize>();
         let alive = |node: &NodeId| self.nodes.get(node).is_some_and(|node| node.alive);
         slots.digest == self.slots.digest
             && self.slots().count() == held
@@ -299,29 +296,4 @@ fn priced(number: u64, cdr: &Arc<Cdr>) -> impl Iterator<Item = Section> + use<> 
     std::iter::once(Section::Cdr(number, cdr.clone())).chain(price)
 }
 
-/// Sections, gathered into framed chunks.
-struct Chunks {
-    sections: Box<dyn Iterator<Item = Section> + Send>,
-}
-
-impl Iterator for Chunks {
-    type Item = Vec<u8>;
-
-    fn next(&mut self) -> Option<Vec<u8>> {
-        let mut chunk = vec![0; 8];
-        while chunk.len() < CHUNK {
-            let Some(section) = self.sections.next() else { break };
-            codec::append(&section, &mut chunk);
-        }
-        let payload = chunk.get(8..).filter(|payload| !payload.is_empty())?;
-        let (len, crc) = (payload.len() as u32, crc32c::crc32c(payload));
-        let mut header = [0; 8];
-        header[..4].copy_from_slice(&len.to_le_bytes());
-        header[4..].copy_from_slice(&crc.to_le_bytes());
-        chunk.splice(..8, header);
-        Some(chunk)
-    }
-}
-
-const MAGIC: &[u8; 8] = b"BANYANSN";
-const CHUNK: usize = 1 << 20;
+const MAGIC: [u8; 8] = *b"BANYANSN";

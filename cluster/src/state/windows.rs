@@ -34,12 +34,29 @@ pub(super) struct Exceeded {
 }
 
 impl Windows {
-    /// The first window that has no room for another call.
-    pub(super) fn exceeded(&self, now: ClusterTime, limits: &Limits) -> Option<Exceeded> {
+    /// For how many more calls all of them have room.
+    pub(super) fn room(&self, now: ClusterTime, limits: &Limits) -> u32 {
+        let limits = [limits.per_minute, limits.per_hour, limits.per_day, limits.per_week];
+        if limits == [None; 4] {
+            return u32::MAX;
+        }
+        let left = limits
+            .into_iter()
+            .zip(self.counts(now))
+            .filter_map(|(limit, count)| Some(limit?.saturating_sub(count)));
+        left.min().unwrap_or(u32::MAX)
+    }
+
+    /// The first window that has no room for another call, beside so many that shards may let in.
+    pub(super) fn exceeded(&self, now: ClusterTime, limits: &Limits, lent: u32) -> Option<Exceeded> {
         if let Some(limit) = limits.per_minute {
-            let oldest = self.minute.len().checked_sub(limit as usize).and_then(|at| self.minute.get(at));
+            let oldest = self
+                .minute
+                .len()
+                .checked_sub(limit.saturating_sub(lent) as usize)
+                .and_then(|at| self.minute.get(at));
             let leaves = match oldest {
-                _ if limit == 0 => Some(now.0 + MINUTE),
+                _ if limit <= lent => Some(now.0 + MINUTE),
                 Some(oldest) => Some(oldest.0 + MINUTE).filter(|leaves| *leaves > now.0),
                 None => None,
             };
@@ -55,7 +72,11 @@ impl Windows {
         ];
         longer.into_iter().find_map(|(limit, buckets, shape, kind)| {
             let limit = limit?;
-            (buckets.count(now, shape) >= limit).then_some(Exceeded { kind, limit, retry_after_s: 0 })
+            (buckets.count(now, shape) >= limit.saturating_sub(lent)).then_some(Exceeded {
+                kind,
+                limit,
+                retry_after_s: 0,
+            })
         })
     }
 
@@ -77,7 +98,7 @@ impl Windows {
 
     /// Calls in the minute (as far as its limit makes us look), hour, day and week.
     pub(super) fn counts(&self, now: ClusterTime) -> [u32; 4] {
-        let minute = self.minute.iter().filter(|at| at.0 + MINUTE > now.0).count() as u32;
+        let minute = (self.minute.len() - self.minute.partition_point(|at| at.0 + MINUTE <= now.0)) as u32;
         let (hour, day, week) =
             (self.hour.count(now, HOUR), self.day.count(now, DAY), self.week.count(now, WEEK));
         [minute, hour, day, week]
@@ -132,15 +153,15 @@ mod tests {
         let limits = limits(Some(2), None);
         let mut windows = Windows::default();
         windows.count(ClusterTime(1_000), &limits);
-        assert_eq!(windows.exceeded(ClusterTime(1_000), &limits), None);
+        assert_eq!(windows.exceeded(ClusterTime(1_000), &limits, 0), None);
         windows.count(ClusterTime(31_000), &limits);
         let full = |s| Some(Exceeded { kind: LimitedBy::Minute, limit: 2, retry_after_s: s });
-        assert_eq!(windows.exceeded(ClusterTime(31_000), &limits), full(30));
-        assert_eq!(windows.exceeded(ClusterTime(60_999), &limits), full(1));
+        assert_eq!(windows.exceeded(ClusterTime(31_000), &limits, 0), full(30));
+        assert_eq!(windows.exceeded(ClusterTime(60_999), &limits, 0), full(1));
         // The first call is a minute old: it has left.
-        assert_eq!(windows.exceeded(ClusterTime(61_000), &limits), None);
+        assert_eq!(windows.exceeded(ClusterTime(61_000), &limits, 0), None);
         windows.count(ClusterTime(61_000), &limits);
-        assert_eq!(windows.exceeded(ClusterTime(61_000), &limits), full(30));
+        assert_eq!(windows.exceeded(ClusterTime(61_000), &limits, 0), full(30));
         assert_eq!(windows.counts(ClusterTime(61_000))[0], 2);
     }
 
@@ -164,7 +185,7 @@ mod tests {
         let mut windows = Windows::default();
         windows.count(ClusterTime(59_999), &limits);
         // The call's bucket ends at 60 s; the hour after that ends at 3,660 s.
-        let full = |at| windows.exceeded(ClusterTime(at), &limits).is_some();
+        let full = |at| windows.exceeded(ClusterTime(at), &limits, 0).is_some();
         assert!(full(3_600_000) && full(3_659_999));
         assert!(!full(3_660_000));
     }

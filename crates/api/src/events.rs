@@ -13,7 +13,7 @@ use axum::extract::{Query, State};
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use call::{CallId, Cdr, HangupBy};
-use cluster::Role;
+use cluster::{LiveCall, Role};
 use node::{CallNews, NodeHandle};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -215,7 +215,7 @@ impl Events {
 
     /// From here on everything is told. Who has read before is told to begin anew.
     fn begin(&self, node: &NodeHandle) {
-        let calls: Vec<_> = node.cluster().read(|state| state.calls().cloned().collect());
+        let calls = node.cluster().read(cluster::State::live);
         let status = members::status_of(node);
         let alerts = overview::alerts(node, &everybody(), &status).into_iter().collect();
         let registrations = known_registrations(node);
@@ -223,7 +223,7 @@ impl Events {
         if let Some(feed) = &mut *self.lock() {
             feed.kept.clear();
             feed.last += 1;
-            feed.calls = calls.iter().map(|record| (record.id, live::state_of(record))).collect();
+            feed.calls = calls.iter().map(|call| (call.id(), live::state_of(call))).collect();
             (feed.alerts, feed.registrations) = (alerts, registrations);
             (feed.down, feed.bindings) = (down, Some(bindings));
         }
@@ -232,12 +232,14 @@ impl Events {
     fn heard(&self, node: &NodeHandle, news: CallNews) {
         let mut feed = self.lock();
         let Some(feed) = &mut *feed else { return };
-        match news {
-            CallNews::Changed(record) => {
-                if feed.turns(record.id, live::state_of(&record)) {
-                    feed.push("call", record.admit.plan.tenant.clone(), &live::call(node, &record));
-                }
+        let mut changed = |call: LiveCall<'_>| {
+            if feed.turns(call.id(), live::state_of(call)) {
+                feed.push("call", call.tenant().cloned(), &live::call(node, call));
             }
+        };
+        match news {
+            CallNews::Changed(record) => changed(LiveCall::Whole(&record)),
+            CallNews::Outlined(outline) => changed(LiveCall::Outlined(&outline)),
             // What a trunk forwards is one call with two records.
             CallNews::Recorded(_, cdr) if cdr.linked.is_some() => {}
             CallNews::Recorded(seq, cdr) => {

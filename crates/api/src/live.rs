@@ -1,13 +1,13 @@
 //! What is going on: calls and homes.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::response::Json;
-use call::{CallId, CallRecord, HomeId, Phase};
+use call::{CallId, HomeId};
+use cluster::{LiveCall, LiveCalls};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Party, Word};
@@ -93,52 +93,39 @@ pub(crate) async fn calls(
         id.map_err(|_| Problem::bad(format!("after: `{}` is no id of a call", trunk::clipped(text))))
     });
     let after = after.transpose()?;
-    let is_wanted = |record: &&Arc<CallRecord>| {
-        let facts = &record.admit.facts;
-        let is_of = |trunk: &str| trunk_of(record).is_some_and(|name| name.as_str() == trunk);
-        let has =
-            |number: &str| [&facts.from, &facts.to].iter().any(|it| cluster::is_same_number(it, number));
-        caller.sees(tenant_of(record))
+    let is_wanted = |call: &LiveCall<'_>| {
+        let is_of = |trunk: &str| trunk_of(*call).is_some_and(|name| name.as_str() == trunk);
+        let has = |number: &str| call.numbers().iter().any(|it| cluster::is_same_number(it, number));
+        caller.sees(call.tenant())
             && wanted.trunk.as_deref().is_none_or(is_of)
             && wanted.number.as_deref().is_none_or(has)
     };
     let limit = wanted.limit.unwrap_or(usize::MAX);
-    let (count, mut records): (usize, Vec<_>) = node.cluster().read(|state| {
-        let found = || state.calls().filter(is_wanted);
-        let count = match (&wanted.trunk, &wanted.number) {
-            (None, None) => state.census().of_tenants(|tenant| caller.sees(tenant)).iter().sum(),
-            _ => found().count(),
-        };
-        // One more than a page shows whether another follows.
-        let page =
-            |after| found().filter(|it| it.id > after).take(limit.saturating_add(1)).cloned().collect();
-        (count, after.map_or_else(|| found().rev().take(limit).cloned().collect(), page))
-    });
-    records.sort_unstable_by_key(|record| record.id);
-    let is_more = records.len() > limit;
-    records.truncate(limit);
-    let next = records.last().filter(|_| is_more).map(|record| record.id.to_string());
-    let items = records.iter().map(|record| call(&node, record)).collect();
+    let (live, seen) =
+        node.cluster().read(|state| (state.live(), state.census().of_tenants(|tenant| caller.sees(tenant))));
+    let count = match (&wanted.trunk, &wanted.number) {
+        (None, None) => seen.iter().sum(),
+        _ => live.iter().filter(is_wanted).count(),
+    };
+    // One more than a page shows whether another follows.
+    let mut page = live.page(after, limit.saturating_add(usize::from(after.is_some())), is_wanted);
+    let is_more = page.len() > limit;
+    page.truncate(limit);
+    let next = page.last().filter(|_| is_more).map(|call| call.id().to_string());
+    let items = page.into_iter().map(|it| call(&node, it)).collect();
     Ok(Json(CallList { items, next, count }))
 }
 
 /// The customer of a call: who calls, or who is called.
-fn trunk_of(record: &CallRecord) -> Option<&Name> {
-    let callee = record.attempts.last().map(|tried| &tried.party);
-    record.admit.party.trunk().or_else(|| callee.and_then(Party::trunk))
-}
-
-/// Whose call it is.
-fn tenant_of(record: &CallRecord) -> Option<&Name> {
-    record.admit.plan.tenant.as_ref()
+fn trunk_of(call: LiveCall<'_>) -> Option<&Name> {
+    let (caller, callee) = call.parties();
+    caller.trunk().or_else(|| callee.and_then(Party::trunk))
 }
 
 /// A call that is up, if whoever asks may see it.
-fn find(node: &NodeHandle, caller: &Caller, id: &str) -> Result<Arc<CallRecord>, Problem> {
-    let found =
-        CallId::from_hex(id.as_bytes()).and_then(|id| node.cluster().read(|state| state.call(id).cloned()));
-    let found = found.filter(|record| caller.sees(tenant_of(record)));
-    found.ok_or_else(|| {
+fn find<'a>(live: &'a LiveCalls, caller: &Caller, id: &str) -> Result<LiveCall<'a>, Problem> {
+    let found = CallId::from_hex(id.as_bytes()).and_then(|id| live.get(id));
+    found.filter(|call| caller.sees(call.tenant())).ok_or_else(|| {
         Problem::not_found(format!("no call has the id {id}; `banyan calls` lists those that are up"))
     })
 }
@@ -149,8 +136,8 @@ pub(crate) async fn call_by_id(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
 ) -> Result<Json<Call>, Problem> {
-    let record = find(&node, &caller, &id)?;
-    Ok(Json(call(&node, &record)))
+    let live = node.cluster().read(cluster::State::live);
+    Ok(Json(call(&node, find(&live, &caller, &id)?)))
 }
 
 /// DELETE /v1/calls/{id}.
@@ -159,9 +146,10 @@ pub(crate) async fn hang_up(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
 ) -> Result<Json<HungUp>, Problem> {
-    let record = find(&node, &caller, &id)?;
-    if node.hang_up(record.id) {
-        caller.note(&node, "ended", "call", &id, tenant_of(&record)).await;
+    let live = node.cluster().read(cluster::State::live);
+    let call = find(&live, &caller, &id)?;
+    if node.hang_up(call.id()) {
+        caller.note(&node, "ended", "call", &id, call.tenant()).await;
         Ok(Json(HungUp { id, state: "ending" }))
     } else {
         Err(Problem::unavailable("the node that carries the call can't be reached; try again in a moment"))
@@ -169,14 +157,13 @@ pub(crate) async fn hang_up(
 }
 
 /// How far a call is, in a word.
-pub(crate) fn state_of(record: &CallRecord) -> &'static str {
-    if matches!(record.phase, Phase::Answered { .. }) { "answered" } else { "ringing" }
+pub(crate) fn state_of(call: LiveCall<'_>) -> &'static str {
+    if call.answered_at().is_some() { "answered" } else { "ringing" }
 }
 
 /// A call as everybody is shown it.
-pub(crate) fn call(node: &NodeHandle, record: &CallRecord) -> Call {
-    let party = &record.admit.party;
-    let callee = record.attempts.last().map(|tried| &tried.party);
+pub(crate) fn call(node: &NodeHandle, call: LiveCall<'_>) -> Call {
+    let ((party, callee), [from, to]) = (call.parties(), call.numbers().map(str::to_owned));
     let gateway = [Some(party), callee].into_iter().flatten().find_map(|party| match party {
         Party::Gateway { name } => Some(name),
         Party::Trunk { .. } => None,
@@ -185,31 +172,27 @@ pub(crate) fn call(node: &NodeHandle, record: &CallRecord) -> Call {
         Party::Trunk { account, .. } => *account,
         Party::Gateway { .. } => None,
     };
-    let answered_at = match &record.phase {
-        Phase::Ringing { .. } => None,
-        Phase::Answered { confirm, .. } => Some(confirm.answered_at.to_rfc3339()),
-    };
     let (holder, home) = node.cluster().read(|state| {
-        let home = state.home(record.home);
+        let home = state.home(call.home());
         (home.and_then(|home| Some(home.holder?.0)), home.map(|home| home.name.to_string()))
     });
     let slot =
         |slot: &trunk::Slot| SlotHeld { scope: slot.scope.kind(), name: slot.scope.name().to_string() };
     Call {
-        id: record.id.to_string(),
-        trunk: trunk_of(record).map(ToString::to_string),
-        tenant: tenant_of(record).map(ToString::to_string),
-        direction: record.admit.plan.direction.word(),
-        state: state_of(record),
-        from: record.admit.facts.from.clone(),
-        to: record.admit.facts.to.clone(),
+        id: call.id().to_string(),
+        trunk: trunk_of(call).map(ToString::to_string),
+        tenant: call.tenant().map(ToString::to_string),
+        direction: call.direction().word(),
+        state: state_of(call),
+        from,
+        to,
         account,
         gateway: gateway.map(ToString::to_string),
         node: holder,
         home,
-        started_at: record.admit.started_at.to_rfc3339(),
-        answered_at,
-        slots: record.slots.iter().map(slot).collect(),
+        started_at: call.started_at().to_rfc3339(),
+        answered_at: call.answered_at().map(|at| at.to_rfc3339()),
+        slots: call.slots().iter().map(slot).collect(),
     }
 }
 

@@ -11,7 +11,8 @@ use axum::response::Json;
 use call::{HomeId, NodeId};
 use cluster::ChangeError;
 use cluster::detector::Liveness;
-use cluster::state::Node;
+use cluster::shard::ShardId;
+use cluster::state::{Node, Shard};
 use node::{MemberError, NodeHandle, Reports};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -50,6 +51,8 @@ pub(crate) struct NodeRow {
     waiting: Option<u64>,
     homes: usize,
     floating_homes: usize,
+    /// How many shards it keeps
+    shards: usize,
     calls: usize,
     incarnation: Option<u32>,
     cdrs_durable: Option<u64>,
@@ -84,6 +87,23 @@ pub(crate) struct Status {
     pub(crate) nodes: Vec<NodeRow>,
     /// Floating homes that are still to move, until shares are even and drained nodes hold none
     moves: Vec<Move>,
+    /// Groups of a few nodes that keep calls, where `cluster.shard_size` is set
+    pub(crate) shards: Vec<ShardRow>,
+}
+
+/// A group of a few nodes that keeps calls.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ShardRow {
+    pub(crate) id: u32,
+    /// open, a node is down, closing, no majority or lost
+    state: &'static str,
+    /// Whether enough of its nodes are alive for it to decide
+    pub(crate) majority: bool,
+    /// The nodes that keep it
+    pub(crate) nodes: Vec<u64>,
+    /// Those of them that put their new calls there
+    users: Vec<u64>,
+    calls: usize,
 }
 
 /// A floating home that is to move.
@@ -148,7 +168,7 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
     let has_quorum = node.cluster().may_speak() || (leader.is_some() && seen * 2 > voters);
     let (calls, homes, version, is_alive) = node.cluster().read(|state| {
         let is_alive = state.node(node.config().id).is_some_and(|it| it.alive);
-        (state.calls().len(), state.homes().len(), state.apply_version(), is_alive)
+        (state.census().all(), state.homes().len(), state.apply_version(), is_alive)
     });
     let own = node.config().id;
     let message = if !has_quorum {
@@ -177,7 +197,31 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         calls: Some(calls),
         nodes: rows(node),
         moves: node.cluster().read(moves),
+        shards: node.cluster().read(shards),
     }
+}
+
+fn shards(state: &cluster::State) -> Vec<ShardRow> {
+    let row = |(id, shard): (ShardId, &Shard)| ShardRow {
+        id: id.0,
+        state: match shard {
+            Shard { lost_at: Some(_), .. } => "lost",
+            _ if !shard.has_majority(state) => "no majority",
+            Shard { is_closing: true, .. } => "closing",
+            _ if shard.alive(state) < shard.replicas.len() => "a node is down",
+            _ => "open",
+        },
+        majority: shard.has_majority(state),
+        nodes: shard.replicas.iter().map(|it| it.0).collect(),
+        users: shard
+            .users
+            .iter()
+            .filter(|it| state.shards().used_by(**it) == Some(id))
+            .map(|it| it.0)
+            .collect(),
+        calls: shard.calls,
+    };
+    state.shards().iter().map(row).collect()
 }
 
 fn moves(state: &cluster::State) -> Vec<Move> {
@@ -249,6 +293,9 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
             waiting: report.map(|report| report.waiting),
             homes: load.homes,
             floating_homes: load.floating,
+            shards: node
+                .cluster()
+                .read(|state| state.shards().iter().filter(|(_, it)| it.replicas.contains(&id)).count()),
             calls: load.calls,
             incarnation: it.map(|it| it.incarnation.0),
             cdrs_durable: it.map(|it| it.cdrs_durable),

@@ -93,8 +93,18 @@ pub(crate) async fn overview(
 /// What is wrong, as far as it is the business of whoever asks.
 pub(crate) fn alerts(node: &NodeHandle, caller: &Caller, status: &Status) -> Vec<Alert> {
     let mut alerts = if caller.tenant.is_none() { of_members(status) } else { Vec::new() };
+    alerts.extend(status.shards.iter().filter(|it| !it.majority && caller.tenant.is_none()).map(of_shard));
     alerts.extend(node.cluster().read(|state| of_resources(state, caller)));
     alerts
+}
+
+fn of_shard(shard: &members::ShardRow) -> Alert {
+    let nodes = shard.nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    let what = format!(
+        "shard {} has no majority: calls of its dead nodes wait until most of nodes {nodes} run",
+        shard.id
+    );
+    Alert { level: "bad", kind: "cluster", name: None, what }
 }
 
 /// The trunks and gateways with the most calls, and their limits.

@@ -154,13 +154,13 @@ fn facts(node: &NodeHandle, resource: &Resource) -> Vec<(&'static str, Value)> {
         }
         _ => return Vec::new(),
     };
-    let (usage, calls) = node.cluster().read(|state| {
-        let has = |party: &Party| party.scope() == scope;
-        let involved = |record: &&std::sync::Arc<call::CallRecord>| {
-            has(&record.admit.party) || record.attempts.last().is_some_and(|tried| has(&tried.party))
-        };
-        (state.usage(&scope), state.calls().filter(involved).count())
-    });
+    let (usage, live) = node.cluster().read(|state| (state.usage(&scope), state.live()));
+    let has = |party: &Party| party.scope() == scope;
+    let calls = live
+        .iter()
+        .map(cluster::LiveCall::parties)
+        .filter(|(caller, callee)| has(caller) || callee.is_some_and(has))
+        .count();
     let Usage { concurrent, minute, hour, day, week } = usage;
     let mut facts = Vec::new();
     match resource {

@@ -107,8 +107,8 @@ async fn keep_own(node: &NodeHandle, tenant: &Name, all: &mut Vec<Said<'_>>) {
     let calls: BTreeSet<CallId> = dialogs.values().flatten().copied().collect();
     // While a call is set up, only its record knows both legs.
     node.cluster().read(|state| {
-        for record in calls.iter().filter_map(|call| state.call(*call)) {
-            dialogs.entry(record.admit.facts.call_id.clone()).or_default().insert(record.id);
+        for call in calls.iter().filter_map(|call| state.live_call(*call)) {
+            dialogs.entry(call.call_id().to_owned()).or_default().insert(call.id());
         }
     });
     let (of, reader) = (tenant.clone(), node.clone());
@@ -130,8 +130,8 @@ async fn keep_own(node: &NodeHandle, tenant: &Name, all: &mut Vec<Said<'_>>) {
 
 /// Whether a call is a tenant's.
 fn is_of(node: &NodeHandle, tenant: &Name, call: CallId) -> bool {
-    if let Some(record) = node.cluster().read(|state| state.call(call).cloned()) {
-        return record.admit.plan.tenant.as_ref() == Some(tenant);
+    if let Some(call) = node.cluster().read(cluster::State::live).get(call) {
+        return call.tenant() == Some(tenant);
     }
     let filter = CdrFilter {
         id: Some(call.to_string()),
@@ -348,7 +348,7 @@ fn legs(node: &NodeHandle, all: &[Said<'_>], lines: &[Line]) -> BTreeMap<String,
     // While a call is set up, only its record knows both legs.
     let calls: BTreeSet<CallId> = lines.iter().filter_map(|line| line.call).collect();
     for call in calls {
-        let caller = node.cluster().read(|state| state.call(call).map(|it| it.admit.facts.call_id.clone()));
+        let caller = node.cluster().read(|state| state.live_call(call).map(|it| it.call_id().to_owned()));
         if let Some(leg) = caller.and_then(|caller| legs.get_mut(&caller)) {
             leg.call = call.to_string();
         }

@@ -51,6 +51,9 @@ fn status(client: &Client, format: Format) -> Result {
             if nodes.iter().any(is_seated) {
                 say(&format!("\n{}", output::table(&nodes, SEATS)));
             }
+            if let Some(shards) = status.get("shards").and_then(Value::as_array).filter(|it| !it.is_empty()) {
+                say(&format!("\n{}", output::table(shards, SHARDS)));
+            }
             if let Some(moves) = status.get("moves").and_then(Value::as_array).filter(|it| !it.is_empty()) {
                 say(&format!(
                     "\n{} home(s) still to move, one at a time:\n{}",
@@ -107,13 +110,19 @@ fn drain(client: &Client, node: &str, timeout_s: u64) -> Result {
     let mut polls = 0;
     loop {
         let (homes, calls) = (count(&row, "floating_homes"), count(&row, "calls"));
-        if homes == 0 && calls == 0 {
+        let is_empty = homes == 0 && calls == 0;
+        if is_empty && count(&row, "shards") == 0 {
             say(&format!("node {node} is drained"));
             return Ok(());
         }
         if timeout_s == 0 {
             say(&format!("node {node} drains: {homes} floating home(s) and {calls} call(s) are left"));
             return Ok(());
+        }
+        if polls >= timeout_s * POLLS_PER_S && is_empty {
+            return Err(Failure::No(format!(
+                "node {node} has no call, but still keeps a shard after {timeout_s} s: `banyan node status` shows why"
+            )));
         }
         if polls >= timeout_s * POLLS_PER_S {
             return Err(Failure::No(format!(
@@ -163,6 +172,13 @@ const SEATS: &[Column] = &[
     column("FLOATING HOMES", "floating_homes"),
 ];
 
+const SHARDS: &[Column] = &[
+    column("SHARD", "id"),
+    column("STATE", "state"),
+    column("NODES", "nodes"),
+    column("NEW CALLS OF", "users"),
+    column("CALLS", "calls"),
+];
 const MOVES: &[Column] =
     &[column("HOME", "home"), column("FROM", "from"), column("TO", "to"), column("CALLS", "calls")];
 

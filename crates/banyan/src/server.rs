@@ -407,7 +407,13 @@ fn cluster(file: &NodeFile, key: Option<&ClusterKey>) -> Result<Option<ClusterCo
     }
     let keeps = cluster.on_quorum_loss == OnQuorumLoss::Keep;
     let secret = call::Secret::new(key.tags());
-    Ok(Some(ClusterConfig { peers, detect: cluster.detect, keeps, secret }))
+    Ok(Some(ClusterConfig {
+        peers,
+        detect: cluster.detect,
+        keeps,
+        shard_size: cluster.shard_size as u8,
+        secret,
+    }))
 }
 
 /// Who may vouch for the signers of incoming calls.

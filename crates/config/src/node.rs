@@ -154,6 +154,8 @@ pub struct ClusterSection {
     pub detect: Duration,
     /// What fixed homes do without a quorum.
     pub on_quorum_loss: OnQuorumLoss,
+    /// How many nodes keep each call; 0: all.
+    pub shard_size: u32,
 }
 
 /// One of `peers`: `1@127.0.0.1:7000`.
@@ -449,6 +451,7 @@ impl ClusterSection {
             ca: None,
             detect: Duration::from_millis(500),
             on_quorum_loss: OnQuorumLoss::Mute,
+            shard_size: 0,
         }
     }
 
@@ -461,6 +464,7 @@ impl ClusterSection {
         v.field("ca", &mut self.ca);
         v.field("detect", &mut self.detect);
         v.field("on_quorum_loss", &mut self.on_quorum_loss);
+        v.number("shard_size", &mut self.shard_size, 0..=5);
     }
 }
 

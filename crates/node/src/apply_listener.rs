@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use call::NodeId;
+use call::{CallRecord, NodeId};
 use cluster::{Applied, Batch, Command, Delta, FrameSink, Outcome};
 use machine::museum::planted;
 
@@ -44,6 +44,9 @@ impl Applied for ApplyListener {
             let Some(parts) = self.parts() else { return };
             match delta {
                 Delta::Call(record) => parts.site.call_watch.tell(|| CallNews::Changed(record.clone())),
+                Delta::Outlined(outline) => {
+                    parts.site.call_watch.tell(|| CallNews::Outlined(outline.clone()))
+                }
                 Delta::Cdr(seq, cdr) => {
                     parts.site.call_watch.tell(|| CallNews::Recorded(*seq, cdr.clone()));
                 }
@@ -75,13 +78,20 @@ impl Applied for ApplyListener {
                         archive.end(cdr, &parts.site.cluster.resources());
                     }
                 }
-                Delta::Adopted { record, .. } => parts.keeper.adopt(record),
+                Delta::Shards => parts.keeper.look(),
+                Delta::Adopted { record, .. } | Delta::HandedOver(record) => parts.keeper.adopt(record),
                 Delta::Removed(node) if *node == parts.site.cluster.node() => {
                     parts.leave();
                 }
                 Delta::Removed(node) => parts.reporter.forget(*node),
                 _ => {}
             }
+        }
+    }
+
+    fn ended(&mut self, record: &Arc<CallRecord>) {
+        if let Some(parts) = self.parts() {
+            parts.site.ended_calls.expect(record);
         }
     }
 

@@ -247,6 +247,12 @@ impl Authenticator {
     ) -> Vec<u8> {
         let issued = self.site.cluster.time();
         let salt = self.site.chance.number() & !MARK | self.mark(incoming.flow.remote.ip());
+        let salt = self
+            .site
+            .cluster
+            .cluster()
+            .shards()
+            .salt(salt, incoming.message.method() == Some(Method::Invite));
         let nonce = self.nonces.write(&Nonce { issued, salt, failed });
         let (_, name) = asks_with(&incoming.message);
         let mut out = Vec::with_capacity(256);

@@ -5,6 +5,7 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex};
 
 use call::{CallRecord, Cdr};
+use cluster::shard::Outline;
 
 use crate::lock;
 
@@ -13,6 +14,8 @@ use crate::lock;
 pub enum CallNews {
     /// It was let in, or has changed.
     Changed(Arc<CallRecord>),
+    /// The same in a shard.
+    Outlined(Arc<Outline>),
     /// It is over, or was never let in: its record has this number.
     Recorded(u64, Arc<Cdr>),
 }

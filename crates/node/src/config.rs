@@ -82,6 +82,8 @@ pub struct ClusterConfig {
     pub detect: Duration,
     /// Whether calls of the node's own address go on without a majority (`on_quorum_loss = "keep"`).
     pub keeps: bool,
+    /// Of how many nodes the shard is that keeps this node's calls; 0: all nodes keep them.
+    pub shard_size: u8,
     /// The key of tags and branches, the same on all nodes.
     pub secret: Secret,
 }

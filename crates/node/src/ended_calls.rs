@@ -1,12 +1,14 @@
 //! Who hears of each call that has ended on this node. Nobody waits for them: where they can't keep up, they miss some.
 
+use std::collections::VecDeque;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use call::{CallRecord, Cdr};
 
+use crate::lock;
 use crate::metrics::header;
 
 /// A call that has ended.
@@ -40,6 +42,8 @@ pub struct Audience {
 #[derive(Debug, Default)]
 pub(crate) struct EndedCalls {
     listener: OnceLock<SyncSender<EndedCall>>,
+    /// Calls that have ended in a shard, until the main group has made their CDRs.
+    expected: Mutex<VecDeque<Arc<CallRecord>>>,
     told: Arc<Told>,
 }
 
@@ -51,10 +55,22 @@ impl EndedCalls {
         Audience { calls, told: self.told.clone() }
     }
 
+    /// A call has ended in a shard.
+    pub(crate) fn expect(&self, record: &Arc<CallRecord>) {
+        if self.listener.get().is_some() {
+            lock(&self.expected).push_back(record.clone());
+        }
+    }
+
     /// A call has ended. `record` is that of the call which ended last.
     pub(crate) fn tell(&self, cdr: &Arc<Cdr>, record: Option<&Arc<CallRecord>>) {
         let Some(listener) = self.listener.get() else { return };
-        let record = record.filter(|record| record.id == cdr.id.original()).cloned();
+        let record = record.filter(|record| record.id == cdr.id.original()).cloned().or_else(|| {
+            let mut expected = lock(&self.expected);
+            // CDRs come in the order of the ends: those before it were made otherwise.
+            let at = expected.iter().position(|record| record.id == cdr.id)?;
+            expected.drain(..=at).next_back()
+        });
         if listener.try_send(EndedCall { cdr: cdr.clone(), record }).is_err() {
             self.told.lost.fetch_add(1, Ordering::Relaxed);
         }

@@ -101,7 +101,7 @@ impl Parts {
         histogram(out, "commit_seconds", "from a batch's sending until it was applied here", &commits);
         let (calls, slots, down) = self.site.cluster.read(|state| {
             (
-                state.calls().len(),
+                state.census().all(),
                 state.slots_used().map(|(_, used)| used).sum::<usize>(),
                 state.targets_down(),
             )
@@ -119,9 +119,19 @@ impl Parts {
             "orders of a certificate since the last that brought one",
             u64::from(certificate.tries),
         );
+        self.site.cluster.read(|state| write_shards(state, out));
         self.site.cluster.read(|state| write_limits(state, out));
         self.site.cluster.read(|state| write_sinks(state, out));
     }
+}
+
+/// Appends how many shards there are, how they are, and what they keep.
+fn write_shards(state: &State, out: &mut String) {
+    let shards = || state.shards().iter().map(|(_, shard)| shard);
+    gauge(out, "shards", "shards beside the main group", shards().count() as u64);
+    let stuck = shards().filter(|it| !it.has_majority(state)).count();
+    gauge(out, "shards_without_majority", "those of them of which too few nodes are alive", stuck as u64);
+    gauge(out, "shard_calls", "live calls that shards keep", shards().map(|it| it.calls as u64).sum());
 }
 
 /// Appends which program this is. Whoever builds it says from which commit: `BANYAN_COMMIT`, in the environment of cargo.

@@ -46,9 +46,12 @@ impl Forwarding {
         Forwarding { site, ways: Mutex::default() }
     }
 
-    /// Hands a message to the node that holds its call; false if no other node does.
+    /// Hands a message to the node that holds its call; false if no other node does. One for a call that a shard has yet to
+    /// hand over is dropped, and its sender repeats it.
     pub(crate) fn pass_on(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
-        let Some(holder) = self.site.cluster.holder_of(call) else { return false };
+        let Some(holder) = self.site.cluster.holder_of(call) else {
+            return self.site.cluster.is_on_its_way(call);
+        };
         let passed = self.site.cluster.forward(holder, frame(CAME, &incoming.flow, incoming.message.bytes()));
         if passed {
             add(&self.site.metrics.forwarded);

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use ::media::PortPool;
 use call::{CallId, CallRecord, Context, HomeId, Phase};
 use cluster::Held;
+use futures::future::select;
 use machine::museum::planted;
 use tokio::sync::Notify;
 
@@ -66,6 +68,8 @@ pub(crate) struct Moves {
     yielding: Mutex<Option<HomeId>>,
     /// Held while a home is being given away.
     sharing: tokio::sync::Mutex<()>,
+    /// Whether a home waits for calls that a shard has.
+    awaits: AtomicBool,
     /// Whether the node has said that it stops.
     departed: AtomicBool,
 }
@@ -79,7 +83,12 @@ impl HomeKeeper {
     /// Takes the homes that the cluster gives to this node, and leaves those that it takes away. Never ends.
     pub(crate) async fn keep_homes(self: Arc<HomeKeeper>, own: HomeConfig) {
         loop {
-            self.moves.told.notified().await;
+            let told = pin!(self.moves.told.notified());
+            if self.moves.awaits.swap(false, Ordering::Relaxed) {
+                select(told, self.site.sleep(BIND_AGAIN)).await;
+            } else {
+                told.await;
+            }
             self.take_adopted().await;
             let (mut said, began) = (None, self.site.now());
             while let Err(error) = self.tend_homes(&own).await {
@@ -105,6 +114,7 @@ impl HomeKeeper {
         if is_own && !self.may_close(id) {
             return false;
         }
+        self.site.cluster.cluster().shards().gather(id).await;
         *lock(&self.moves.yielding) = Some(id);
         self.finish_sentences(id).await;
         self.leave(id).await;
@@ -161,6 +171,10 @@ impl HomeKeeper {
         }
         let mut result = Ok(());
         for (held, floating) in held.iter().filter(|(held, _)| self.homes.get(held.home).is_none()) {
+            if self.site.cluster.cluster().shards().awaits(held.home) {
+                self.moves.awaits.store(true, Ordering::Relaxed);
+                continue;
+            }
             let config = floating.as_ref().map_or_else(|| own.clone(), HomeConfig::from);
             let entered = match Sockets::bind(&self.site.world, &config, self.site.config.tls.is_some()) {
                 Ok(sockets) => self.enter(&config, held, sockets).await,

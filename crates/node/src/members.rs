@@ -70,6 +70,18 @@ pub enum MemberError {
         /// How many calls.
         calls: usize,
     },
+    /// Calls of other nodes count on its disk.
+    #[error(
+        "node {node} still keeps shard {shard} with {calls} call(s); wait until `banyan node status` shows that shard no more"
+    )]
+    Keeps {
+        /// Which node.
+        node: NodeId,
+        /// Which shard.
+        shard: cluster::shard::ShardId,
+        /// How many calls it has.
+        calls: usize,
+    },
     /// It is down, perhaps to come back.
     #[error("node {0} is down; if it never comes back, --force removes it")]
     Down(NodeId),
@@ -203,7 +215,20 @@ impl NodeHandle {
             (true, true) if load.floating > 0 || load.calls > 0 => {
                 return Err(MemberError::Holds { node, homes: load.floating, calls: load.calls });
             }
-            (true, true) => self.parts.reporter.tell_to_depart(node),
+            (true, true) => {
+                let keeps = |state: &cluster::State| {
+                    state
+                        .shards()
+                        .iter()
+                        .find(|(_, it)| it.replicas.contains(&node))
+                        .map(|(id, it)| (id, it.calls))
+                };
+                self.until(RETIRE_MAX, || self.cluster().read(keeps).is_none()).await;
+                if let Some((shard, calls)) = self.cluster().read(keeps) {
+                    return Err(MemberError::Keeps { node, shard, calls });
+                }
+                self.parts.reporter.tell_to_depart(node);
+            }
             // Dead, it is evicted soon.
             (true, false) => {}
         }

@@ -122,6 +122,9 @@ impl Node {
         let mut rng = Rng::seeded(seed);
         let opened = Replica::open(&world, &config, &mut rng).await?;
         let Opened { replica: cluster, listener, incarnation, secret } = opened;
+        for (held, _) in cluster.held().iter().filter(|(_, floating)| floating.is_none()) {
+            cluster.cluster().shards().handed_over(held.home).await;
+        }
         let (metrics, readiness) = (Metrics::default(), Readiness::new());
         let chance = Chance::new(rng, incarnation);
         let refused = Mutex::default();

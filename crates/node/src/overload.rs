@@ -61,7 +61,7 @@ impl Overload {
             return Some(if only_disk { Full::Disk } else { Full::Stopping });
         }
         let now = self.site.now();
-        let backlog = self.site.cluster.cluster().proposer().backlog();
+        let backlog = self.site.cluster.cluster().shards().backlog();
         let (calls, in_setup) = self.calls.load();
         lock(&self.gate).full(now, Load { backlog, calls, in_setup, lag: self.calls.lag() })
     }

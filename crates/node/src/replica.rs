@@ -63,6 +63,7 @@ impl Replica {
             settings.peers.clone_from(&cluster.peers);
             settings.joins = cluster.peers.is_empty();
             settings.detect = cluster.detect;
+            settings.shard_size = cluster.shard_size;
         }
         let seams = Seams {
             clock: world.clock.clone(),
@@ -124,16 +125,16 @@ impl Replica {
             command if command.is_urgent() => Urgency::Soon,
             _ => Urgency::Lazy,
         };
-        self.cluster.proposer().propose(home, epoch, call, command, urgency);
+        self.cluster.shards().propose(home, epoch, call, command, urgency);
     }
 
     /// Whether a call holds a slot of something that is at least 90 % full: then its end can't wait.
     fn is_crowded(&self, call: CallId) -> bool {
         self.cluster.read(|state| {
-            let Some(record) = state.call(call) else { return false };
+            let Some(call) = state.live_call(call) else { return false };
             // A call has at most two slots of a scope: most ends need no closer look than this.
-            let slots_max = state.calls().len() as u64 * 2;
-            record.slots.iter().any(|slot| {
+            let slots_max = state.census().all() as u64 * 2;
+            call.slots().iter().any(|slot| {
                 let limit = state.resources().concurrent(&slot.scope).map_or(u64::MAX, u64::from);
                 let nine_tenths = limit.saturating_mul(9) / 10;
                 slots_max >= nine_tenths && u64::from(state.usage(&slot.scope).concurrent) >= nine_tenths
@@ -143,7 +144,7 @@ impl Replica {
 
     /// Waits until everything that was proposed before is applied. False if this process was fenced off.
     pub(crate) async fn barrier(&self) -> bool {
-        self.commit(Command::Tick).await.is_some()
+        self.cluster.shards().barrier().await
     }
 
     /// Whether media may be secured: every node knows how.
@@ -158,15 +159,18 @@ impl Replica {
 
     /// What a quorum holds of a call.
     pub(crate) fn record(&self, call: CallId) -> Option<Arc<CallRecord>> {
-        self.cluster.read(|state| state.call(call).cloned())
+        self.cluster.shards().record(call)
+    }
+
+    /// The Call-ID that its caller gave a live call of any node.
+    pub(crate) fn call_id(&self, call: CallId) -> Option<String> {
+        let known = self.cluster.read(|state| Some(state.live_call(call)?.call_id().to_owned()));
+        known.or_else(|| Some(self.record(call)?.admit.facts.call_id.clone()))
     }
 
     /// The records of all live calls of a home.
     pub(crate) fn records(&self, home: HomeId) -> Vec<Arc<CallRecord>> {
-        self.cluster.read(|state| {
-            let of_home = state.calls().filter(|record| record.home == home);
-            of_home.take(state.census().of_home(home)).cloned().collect()
-        })
+        self.cluster.shards().records(home)
     }
 
     /// The homes that this node holds, as of the last batch.
@@ -185,8 +189,14 @@ impl Replica {
 
     /// The other node that holds the home of a call.
     pub(crate) fn holder_of(&self, call: CallId) -> Option<NodeId> {
-        let holder = self.cluster.read(|state| state.home(state.call(call)?.home)?.holder);
+        let holder = self.cluster.read(|state| state.home(state.live_call(call)?.home())?.holder);
         holder.filter(|holder| *holder != self.cluster.node())
+    }
+
+    /// Whether a call of a home that this node holds, or nobody, is still on its way from a shard.
+    pub(crate) fn is_on_its_way(&self, call: CallId) -> bool {
+        self.cluster
+            .read(|state| state.outline(call).is_some_and(|it| !state.holds(self.node(), it.home, it.epoch)))
     }
 
     /// The other node that holds the home of an address.
@@ -219,12 +229,10 @@ impl Replica {
             };
             settings.is_some_and(|settings| settings.media.reinvite == Reinvite::Never)
         };
-        self.cluster.read(|state| {
-            let mut records = state.calls().filter(|record| record.home == home);
-            records.any(|record| {
-                let callee = record.attempts.last().map(|tried| &tried.party);
-                std::iter::once(&record.admit.party).chain(callee).any(|it| forbids(state.resources(), it))
-            })
+        let resources = self.resources();
+        self.records(home).iter().any(|record| {
+            let callee = record.attempts.last().map(|tried| &tried.party);
+            std::iter::once(&record.admit.party).chain(callee).any(|it| forbids(&resources, it))
         })
     }
 

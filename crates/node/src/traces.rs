@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use call::{CallId, NodeId};
-use cluster::state::State;
+use cluster::{LiveCalls, State};
 use futures::future::select;
 use tokio::sync::Notify;
 use trace::{Found, names_of, spellings};
@@ -69,7 +69,7 @@ impl Traces {
             self.site.cluster.read(|state| state.nodes().map(|(id, _)| id).collect());
         nodes.insert(own);
         let mut names: BTreeSet<Vec<u8>> = spellings(name).into_iter().collect();
-        names.extend(self.site.cluster.read(|state| other_name(state, name.trim())));
+        names.extend(other_name(&self.site.cluster.read(State::live), name.trim()));
         let mut all = BTreeMap::new();
         for _ in 0..ROUNDS {
             let others = nodes.iter().copied().filter(|node| *node != own).collect();
@@ -87,10 +87,8 @@ impl Traces {
             let known: BTreeMap<NodeId, BTreeSet<Vec<u8>>> =
                 all.iter().map(|(node, it)| (*node, known_by(it))).collect();
             names.extend(known.values().flatten().cloned());
-            let callers: Vec<Vec<u8>> = self
-                .site
-                .cluster
-                .read(|state| names.iter().filter_map(|name| caller_of(state, name)).collect());
+            let live = self.site.cluster.read(State::live);
+            let callers: Vec<Vec<u8>> = names.iter().filter_map(|name| caller_of(&live, name)).collect();
             names.extend(callers);
             let lacks = |node: &NodeId| {
                 let knows = known.get(node);
@@ -203,17 +201,14 @@ impl Traces {
 }
 
 /// While a call is set up, nothing that was said names both its id and its caller's Call-ID; its record does.
-fn other_name(state: &State, name: &str) -> Option<Vec<u8>> {
-    caller_of(state, name.as_bytes()).or_else(|| {
-        let record = state.calls().find(|record| record.admit.facts.call_id == name)?;
-        Some(record.id.to_string().into_bytes())
-    })
+fn other_name(live: &LiveCalls, name: &str) -> Option<Vec<u8>> {
+    caller_of(live, name.as_bytes())
+        .or_else(|| Some(live.iter().find(|call| call.call_id() == name)?.id().to_string().into_bytes()))
 }
 
 /// The Call-ID that the caller gave a call that lives.
-fn caller_of(state: &State, id: &[u8]) -> Option<Vec<u8>> {
-    let record = state.call(CallId::from_hex(id)?)?;
-    Some(record.admit.facts.call_id.clone().into_bytes())
+fn caller_of(live: &LiveCalls, id: &[u8]) -> Option<Vec<u8>> {
+    Some(live.get(CallId::from_hex(id)?)?.call_id().into())
 }
 
 /// The names that a node has met: it has looked for all of them.

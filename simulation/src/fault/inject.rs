@@ -14,7 +14,7 @@ use machine::{Instant, Rng};
 use node::{NodeHandle, StartError};
 
 use super::operator::Errand;
-use super::{Fault, Kind, Who};
+use super::{Fault, Kind, Who, shards};
 use crate::disk::MemDisk;
 use crate::invariants::{Oracle, View};
 use crate::members::Members;
@@ -308,14 +308,11 @@ impl<'a> Site<'a> {
             | Kind::DnsEmpty
             | Kind::DnsFlip
             | Kind::DnsNxdomain => self.unsettle(place, fault),
-            // What peers do follows from their plans.
-            Kind::TornWrite
-            | Kind::Cancel
-            | Kind::LateAnswer
-            | Kind::LostAck
-            | Kind::Glare
-            | Kind::Refusal
-            | Kind::Reinvite => {}
+            Kind::ShardSplit | Kind::ShardCrash | Kind::ShardMoved => {
+                victims.into_iter().for_each(|node| shards::begin(self, place, fault, node))
+            }
+            // A torn write is what a crash leaves; what peers do follows from their plans.
+            _ => {}
         }
     }
 
@@ -389,7 +386,7 @@ impl<'a> Site<'a> {
             | Kind::Delay
             | Kind::Mtu
             | Kind::PeerCut => self.world.wire.set_weather(place, None),
-            Kind::Crash | Kind::CrashAtSync | Kind::CrashOfTwo | Kind::PowerCut => {
+            Kind::Crash | Kind::CrashAtSync | Kind::CrashOfTwo | Kind::PowerCut | Kind::ShardCrash => {
                 met.into_iter().for_each(|node| self.start(node));
             }
             Kind::ShortPause | Kind::LongPause => self.go_on(fault.kind, met, before.unwrap_or_default()),
@@ -398,6 +395,7 @@ impl<'a> Site<'a> {
                 met.into_iter().for_each(|node| self.ask(Command::Resume(call::NodeId(node))));
             }
             Kind::LimitLowered => self.put(None),
+            Kind::ShardSplit => shards::turn(&self.world.links, &met, crate::Links::heal),
             Kind::MemberAdded => met.into_iter().for_each(|node| self.send_away(node)),
             Kind::OldProgram => met.into_iter().for_each(|node| self.upgrade_again(node)),
             Kind::CopyRestored => self.put_copy_back(place),
@@ -423,7 +421,7 @@ impl<'a> Site<'a> {
             .for_each(|_| self.world.effects.count(fault.kind));
     }
 
-    fn met_all(&mut self, place: usize, kind: Kind, nodes: Vec<u64>) {
+    pub(super) fn met_all(&mut self, place: usize, kind: Kind, nodes: Vec<u64>) {
         let met: Vec<u64> = nodes.into_iter().filter(|node| self.kill(kind, *node)).collect();
         self.met.insert(place, met);
     }
@@ -633,7 +631,7 @@ impl<'a> Site<'a> {
     fn used(&self) -> u32 {
         let alive = self.members.alive();
         let newest = alive.iter().max_by_key(|node| node.cluster().applied());
-        newest.map_or(0, |node| node.cluster().read(|state| state.calls().len()) as u32)
+        newest.map_or(0, |node| node.cluster().read(|state| state.census().all()) as u32)
     }
 
     fn peer(&self, place: usize) -> IpAddr {

@@ -5,6 +5,7 @@ mod inject;
 mod mistakes;
 mod operator;
 mod schedule;
+mod shards;
 
 use std::fmt;
 
@@ -115,6 +116,12 @@ pub enum Kind {
     CopyRestored,
     /// The clock of a machine is wrong by hours or days, for good.
     ClockWrong,
+    /// Links inside a shard, or between it and the others, are cut.
+    ShardSplit,
+    /// Most nodes of a shard die, with what it has borrowed.
+    ShardCrash,
+    /// A shard is closed, and another founded.
+    ShardMoved,
     /// Callers give up while it rings.
     Cancel,
     /// Callees answer when they are told of a caller's giving up.
@@ -135,12 +142,13 @@ use Kind::{
     Duplication, Flapping, ForcedRemoval, FsyncError, Glare, GuardDead, GuardMute, IdReused, Isolation,
     LateAnswer, LeaderDeposed, LimitLowered, LongPause, Loss, LostAck, MemberAdded, MemberRemoved, Mtu,
     OldProgram, OneWay, Overload, PeerCut, PowerCut, ReadError, Reapplication, Refusal, Reinvite, Reordering,
-    Restart, RollingUpgrade, ShortPause, SlowDisk, SlowLink, TcpHalfOpen, TcpReset, TornWrite, WrongRemoved,
+    Restart, RollingUpgrade, ShardCrash, ShardMoved, ShardSplit, ShortPause, SlowDisk, SlowLink, TcpHalfOpen,
+    TcpReset, TornWrite, WrongRemoved,
 };
 
 impl Kind {
     /// All of them.
-    pub const ALL: [Kind; 55] = [
+    pub const ALL: [Kind; 58] = [
         Loss,
         Duplication,
         Reordering,
@@ -190,6 +198,9 @@ impl Kind {
         WrongRemoved,
         CopyRestored,
         ClockWrong,
+        ShardSplit,
+        ShardCrash,
+        ShardMoved,
         Cancel,
         LateAnswer,
         LostAck,
@@ -260,6 +271,9 @@ impl Kind {
             WrongRemoved => ("wrong-removed", "a node is dead, and one that lives is ordered to be removed"),
             CopyRestored => ("copy-restored", "a data directory is put back as it was 1-14 s before"),
             ClockWrong => ("clock-wrong", "civil time of a node is wrong by hours or weeks from then on"),
+            ShardSplit => ("shard-split", "links inside a shard, or between it and the others, are cut"),
+            ShardCrash => ("shard-crash", "most nodes of a shard die with its loans; back after 0.2-6 s"),
+            ShardMoved => ("shard-moved", "a shard is closed while it has calls, and another founded"),
             Cancel => ("cancel", "callers give up while it rings, or as it is answered"),
             LateAnswer => ("late-answer", "callees answer a CANCEL by a 200 to the INVITE"),
             LostAck => ("lost-ack", "callers lose the first ACK"),
@@ -282,6 +296,7 @@ impl Kind {
                 | CrashAtSync
                 | CrashOfTwo
                 | PowerCut
+                | ShardCrash
                 | ForcedRemoval
                 | DiskLost
                 | BitFlip
@@ -310,6 +325,11 @@ impl Kind {
     /// Whether it needs floating addresses on interfaces.
     pub const fn needs_guards(self) -> bool {
         matches!(self, GuardDead | GuardMute)
+    }
+
+    /// Whether it happens only where there are shards.
+    pub const fn needs_shards(self) -> bool {
+        matches!(self, ShardSplit | ShardCrash | ShardMoved)
     }
 
     /// Its name.

@@ -48,6 +48,7 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
     rare.iter().for_each(|kind| trouble(rng, plan, *kind, &mut faults));
     faults.extend(of_streams(plan));
     faults.extend(mistakes(plan));
+    faults.extend(of_shards(plan));
     faults.sort_by_key(|fault| (fault.from, fault.kind));
     faults
 }
@@ -86,6 +87,7 @@ fn kind(rng: &mut Rng) -> Kind {
 fn is_drawn(kind: Kind) -> bool {
     !kind.is_way()
         && !kind.is_mistake()
+        && !kind.needs_shards()
         && !matches!(kind, Kind::TornWrite | Kind::TcpReset | Kind::TcpHalfOpen)
 }
 
@@ -184,6 +186,18 @@ fn mistakes(plan: &Plan) -> Vec<Fault> {
     (0..count).map(one).collect()
 }
 
+/// What goes wrong with shards, where there are any: of a chance of its own.
+fn of_shards(plan: &Plan) -> Vec<Fault> {
+    let (mut rng, mut faults) = (Rng::from_u64(plan.seed ^ SHARDS), Vec::new());
+    for (kind, one_of) in [(Kind::ShardMoved, 2), (Kind::ShardSplit, 2), (Kind::ShardCrash, 4)] {
+        let fits = kind == Kind::ShardMoved || Mood::of(plan) != Mood::Orders;
+        if plan.shard_size > 0 && fits && rng.below(one_of) == 0 {
+            trouble(&mut rng, plan, kind, &mut faults);
+        }
+    }
+    faults
+}
+
 fn fault(rng: &mut Rng, plan: &Plan, kind: Kind, from: Instant) -> Fault {
     let (least, most) = lasts_ms(kind);
     let lasting = Duration::from_millis(least + rng.below(most - least + 1));
@@ -200,7 +214,7 @@ const fn lasts_ms(kind: Kind) -> (u64, u64) {
         Kind::PeerCut => (100, 8_000),
         Kind::Isolation | Kind::OneWay => (100, 10_000),
         Kind::Crash | Kind::CrashAtSync | Kind::GuardDead | Kind::GuardMute => (200, 8_000),
-        Kind::CrashOfTwo => (200, 6_000),
+        Kind::CrashOfTwo | Kind::ShardCrash | Kind::ShardSplit => (200, 6_000),
         Kind::PowerCut => (200, 5_000),
         Kind::ShortPause => (10, 200),
         Kind::LongPause => (250, 12_000),
@@ -212,7 +226,7 @@ const fn lasts_ms(kind: Kind) -> (u64, u64) {
         Kind::OldProgram => (1_000, 4_000),
         Kind::ReadError => (200, 4_000),
         Kind::MemberRemoved | Kind::ForcedRemoval | Kind::DiskLost | Kind::BitFlip => (0, 0),
-        Kind::Restart | Kind::ClockJump | Kind::RollingUpgrade => (0, 0),
+        Kind::Restart | Kind::ClockJump | Kind::RollingUpgrade | Kind::ShardMoved => (0, 0),
         Kind::DiskWiped | Kind::IdReused | Kind::WrongRemoved | Kind::ClockWrong => (0, 0),
         Kind::CopyRestored => (1_000, 14_000),
         _ => (500, 12_000),
@@ -251,6 +265,9 @@ fn who(kind: Kind, rng: &mut Rng, plan: &Plan) -> Who {
         | Kind::WrongRemoved
         | Kind::CopyRestored
         | Kind::ClockWrong
+        | Kind::ShardSplit
+        | Kind::ShardCrash
+        | Kind::ShardMoved
         | Kind::ClockJump => match rng.below(4) {
             0 => Who::Leader,
             1 => Who::Holder,
@@ -280,7 +297,7 @@ fn amount(kind: Kind, rng: &mut Rng, plan: &Plan) -> i64 {
         // Hours either way, up to four weeks.
         Kind::ClockWrong => (within(2, 1_344) - 672) * 3_600_000,
         Kind::ClockDrift => within(0, 20_000) - 10_000,
-        Kind::LimitLowered => within(0, 3),
+        Kind::ShardSplit | Kind::LimitLowered => within(0, 3),
         Kind::FsyncError | Kind::ReadError | Kind::GuardDead => within(0, 1),
         Kind::DnsEmpty | Kind::DnsFlip => within(0, plan.callees.len() as u64 - 1),
         _ => 0,
@@ -291,6 +308,8 @@ fn amount(kind: Kind, rng: &mut Rng, plan: &Plan) -> i64 {
 const STREAMS: u64 = 0x57EA_0157_EA01_57EA;
 /// Keeps what operators do wrong apart.
 const MISTAKES: u64 = 0x0095_1A4E_0095_1A4E;
+/// Keeps what befalls shards apart.
+const SHARDS: u64 = 0x05A4_D505_A4D5_05A4;
 /// How many troubles a run has, at most.
 const TROUBLES_MAX: u64 = 34;
 const CALM_TROUBLES_MAX: u64 = 2;

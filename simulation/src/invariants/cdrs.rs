@@ -2,39 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use call::{CallId, Incarnation};
-use cluster::State;
+use call::CallId;
+use cluster::LiveCall;
 
-use super::{Invariant, View};
+use super::{Invariant, View, records};
 
 /// I-28. A CDR stays in the state until two nodes have it on disk, which is longer than between two looks.
 #[derive(Debug, Default)]
 pub struct OneCdrPerCall {
     admitted: BTreeSet<CallId>,
-    /// The newest of them, by the incarnation that admitted them.
-    newest: BTreeMap<Incarnation, CallId>,
+
     by_number: BTreeMap<u64, CallId>,
     by_call: BTreeMap<CallId, u64>,
 }
 
 impl OneCdrPerCall {
-    /// Calls are named in the order in which an incarnation takes them.
-    fn admit(&mut self, state: &State) {
-        let mut newest = None;
-        for call in state.calls().map(|record| record.id) {
-            let incarnation = call.incarnation();
-            let known = match newest {
-                Some((of, known)) if of == incarnation => known,
-                _ => self.newest.get(&incarnation).copied(),
-            };
-            if known.is_none_or(|known| known < call) {
-                self.admitted.insert(call);
-                self.newest.insert(incarnation, call);
-            }
-            newest = Some((incarnation, known.max(Some(call))));
-        }
-    }
-
     fn made(&mut self, number: u64, call: CallId) -> Option<String> {
         let known = *self.by_number.entry(number).or_insert(call);
         if known != call {
@@ -52,11 +34,11 @@ impl Invariant for OneCdrPerCall {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
+            self.admitted.extend(records(node).iter().map(|it| it.id));
             node.cluster().read(|state| {
-                self.admit(state);
                 let twice = state.cdrs().find_map(|(number, cdr)| self.made(number, cdr.id));
                 let early = || {
-                    let early = state.cdrs().find(|(_, cdr)| state.call(cdr.id).is_some());
+                    let early = state.cdrs().find(|(_, cdr)| state.live_call(cdr.id).is_some());
                     early.map(|(number, cdr)| format!("CDR {number} is of call {}, which lives", cdr.id))
                 };
                 twice.or_else(early)
@@ -70,7 +52,7 @@ impl Invariant for OneCdrPerCall {
         }
         view.moved.iter().find_map(|node| {
             let (made, live) = node.cluster().read(|state| {
-                (state.cdrs_made(), state.calls().map(|record| record.id).collect::<BTreeSet<_>>())
+                (state.cdrs_made(), state.live().iter().map(LiveCall::id).collect::<BTreeSet<_>>())
             });
             if made != self.by_number.len() as u64 {
                 return Some(format!("{made} CDRs were made, {} were seen", self.by_number.len()));

@@ -57,9 +57,8 @@ impl Invariant for LiveFirst {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         for node in view.moved {
-            let fresh: Vec<_> = node.cluster().read(|state| {
-                state.calls().filter(|record| !self.judged.contains(&record.id)).cloned().collect()
-            });
+            let mut fresh = super::records(node);
+            fresh.retain(|record| !self.judged.contains(&record.id));
             for record in fresh {
                 self.judged.insert(record.id);
                 for target in record.admit.plan.targets.iter().filter_map(place) {

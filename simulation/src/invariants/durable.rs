@@ -22,13 +22,17 @@ fn may_be_on_disks(voters: usize, without: usize) -> bool {
 impl OnDisks {
     /// In a run of this plan.
     pub fn new(plan: &Plan) -> OnDisks {
-        let forgets = |kind: Kind| {
-            (kind.is_mistake() && kind != Kind::ClockWrong)
-                || matches!(kind, Kind::DiskLost | Kind::BitFlip | Kind::MemberRemoved)
-        };
-        let watches = !plan.faults.iter().any(|fault| forgets(fault.kind));
-        OnDisks { watches, newest: 0 }
+        OnDisks { watches: !disks_forget(plan), newest: 0 }
     }
+}
+
+/// Whether some disk of a run may forget what it held.
+pub(super) fn disks_forget(plan: &Plan) -> bool {
+    let forgets = |kind: Kind| {
+        (kind.is_mistake() && kind != Kind::ClockWrong)
+            || matches!(kind, Kind::DiskLost | Kind::BitFlip | Kind::MemberRemoved)
+    };
+    plan.faults.iter().any(|fault| forgets(fault.kind))
 }
 
 impl Invariant for OnDisks {

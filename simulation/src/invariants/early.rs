@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call::Phase;
-use cluster::State;
+
 use machine::Instant;
 use node::NodeHandle;
 
-use super::{Invariant, Sent, View, number_of, record_of};
+use super::{Invariant, Sent, View, in_shards, number_of, record_of, records};
 use crate::fault::Effects;
 use crate::menus;
 use crate::plan::{is_callee, is_caller, node_at};
@@ -96,8 +96,13 @@ impl Promise {
     }
 }
 
-fn known(state: &State, number: u32) -> Known {
-    let Some(record) = record_of(state, number) else { return Known::Nothing };
+/// What a node's copy of the main group has of a call, or else the shard of whoever carries it.
+fn known(node: &NodeHandle, nodes: &[NodeHandle], number: u32) -> Known {
+    let in_shard = || nodes.iter().flat_map(in_shards).find(|it| number_of(it) == Some(number));
+    let Some(record) = node.cluster().read(|state| record_of(state, number).cloned()).or_else(in_shard)
+    else {
+        return Known::Nothing;
+    };
     match &record.phase {
         Phase::Ringing { cancelled: true, .. } => Known::GivenUp(record.attempts.len()),
         Phase::Ringing { .. } => Known::Rings(record.attempts.len()),
@@ -182,12 +187,12 @@ impl Invariant for NothingEarly {
         let late = effects.is_harmed(number) || effects.adoption(number).is_some() || effects.has_misled();
         let promise = self.promise(&letter, to_callee, late)?;
         let sender = sent.nodes.iter().find(|handle| handle.cluster().node().0 == node)?;
-        let known = sender.cluster().read(|state| known(state, number));
+        let known = known(sender, sent.nodes, number);
         // What a node passes on for another that has adopted the call stands on that one's copy.
         let applied = sender.cluster().applied();
         let stands = |handle: &NodeHandle| {
             let cluster = handle.cluster();
-            cluster.applied() >= applied && promise.stands(cluster.read(|state| self::known(state, number)))
+            cluster.applied() >= applied && promise.stands(self::known(handle, sent.nodes, number))
         };
         // A node's own address carries calls for help on that node's word, while there is no majority.
         let helps = self.variety.is_emergency(number) && node_at(sent.from.ip()).is_some();
@@ -196,13 +201,8 @@ impl Invariant for NothingEarly {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        for node in view.moved {
-            node.cluster().read(|state| {
-                let numbers = state.calls().filter_map(|it| number_of(it));
-                numbers.for_each(|number| {
-                    self.admitted.entry(number).or_insert(view.at);
-                });
-            });
+        for number in view.moved.iter().flat_map(records).filter_map(|it| number_of(&it)) {
+            self.admitted.entry(number).or_insert(view.at);
         }
         None
     }

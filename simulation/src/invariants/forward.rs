@@ -8,7 +8,7 @@ use call::{CallId, CallRecord, Phase};
 use cluster::State;
 use machine::ClusterTime;
 
-use super::{Invariant, View};
+use super::{Invariant, View, records};
 
 /// I-31 as each call sees it, in each node's own copy.
 #[derive(Debug, Default)]
@@ -75,12 +75,6 @@ impl Progress {
 }
 
 impl OnlyForward {
-    fn moves(&mut self, node: u64, index: u64, state: &State) -> Option<String> {
-        let (time, now) =
-            (state.time(), state.calls().map(|record| (record.id, Progress::of(record))).collect());
-        self.compare(node, index, time, now)
-    }
-
     fn compare(
         &mut self,
         node: u64,
@@ -112,7 +106,8 @@ impl Invariant for OnlyForward {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
             let (id, index) = (node.cluster().node().0, node.cluster().applied());
-            node.cluster().read(|state| self.moves(id, index, state))
+            let now = records(node).iter().map(|record| (record.id, Progress::of(record))).collect();
+            self.compare(id, index, node.cluster().read(State::time), now)
         })
     }
 }

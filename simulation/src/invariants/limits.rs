@@ -26,16 +26,20 @@ struct Counted {
     calls: BTreeSet<CallId>,
     /// The slots that they hold.
     used: u32,
+    /// The tokens that shards have.
+    lent: u32,
 }
 
 impl Counted {
     /// Whether calls beyond the limit may stand, because they came before it.
     fn may_follow(&self, before: Option<&Counted>) -> bool {
-        let Some(limit) = self.limit.filter(|limit| self.used > *limit) else { return true };
+        let Some(limit) = self.limit.filter(|limit| self.used + self.lent > *limit) else { return true };
         // A scope that had nothing at the last look: whether the limit was another then, nobody knows.
         let Some(before) = before else { return true };
         // Where the resources were others at the last look, what came since may have come before the change.
-        before.version != self.version || before.limit != Some(limit) || self.calls.is_subset(&before.calls)
+        // What a shard let in before it heard of a lower limit is heard of later.
+        let is_lent_before = self.calls.difference(&before.calls).count() as u32 + self.lent <= before.lent;
+        before.version != self.version || before.limit != Some(limit) || is_lent_before
     }
 }
 
@@ -43,15 +47,16 @@ impl Counted {
 /// one only where there may be too many.
 fn count(state: &State, scope: &Scope, held: &[(CallId, Side)]) -> Counted {
     let (limit, version) = (state.resources().concurrent(scope), state.resources().version);
-    if limit.is_none_or(|limit| held.len() <= limit as usize) {
-        return Counted { limit, version, ..Counted::default() };
+    let lent = state.shards().lent(scope);
+    if limit.is_none_or(|limit| held.len() as u32 + lent <= limit) {
+        return Counted { limit, version, lent, ..Counted::default() };
     }
     let counts = |call: CallId| state.call(call).is_none_or(|record| !record.admit.emergency);
     let counted = held.iter().filter(|(call, _)| counts(*call));
     let used = counted.clone().count() as u32;
-    let over = limit.is_some_and(|limit| used > limit);
+    let over = limit.is_some_and(|limit| used + lent > limit);
     let calls = if over { counted.map(|(call, _)| *call).collect() } else { BTreeSet::new() };
-    Counted { limit, version, calls, used }
+    Counted { limit, version, calls, used, lent }
 }
 
 /// The slots of each scope, one scope after the other.
@@ -82,8 +87,13 @@ impl Limits {
             let now = count(state, scope, held);
             let before = before_now.remove(scope);
             if found.is_none() && !is_new && !now.may_follow(before.as_ref()) {
-                found =
-                    Some(format!("on node {node}, {} carries {} of {:?}", scope.name(), now.used, now.limit));
+                found = Some(format!(
+                    "on node {node}, {} carries {} and has lent {} of {:?}",
+                    scope.name(),
+                    now.used,
+                    now.lent,
+                    now.limit
+                ));
             }
             last.insert(scope.clone(), now);
         });

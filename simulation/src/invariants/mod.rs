@@ -36,6 +36,7 @@ mod refusals;
 mod registrants;
 mod rehomed;
 mod sequence;
+mod shards;
 mod slots;
 pub mod sound;
 mod speakers;
@@ -52,7 +53,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use call::CallRecord;
-use cluster::State;
+use cluster::{LiveCall, State};
 use machine::Instant;
 use node::NodeHandle;
 
@@ -99,6 +100,7 @@ pub use refusals::NoFalseRefusal;
 pub use registrants::{Forged, OneRegistrant, Registered};
 pub use rehomed::Rehomed;
 pub use sequence::Sequence;
+pub use shards::{EqualShards, NothingUnlent};
 pub use slots::Slots;
 pub use speakers::OneSpeaker;
 pub use strangers::DeafToStrangers;
@@ -169,9 +171,29 @@ pub(crate) fn number_of(record: &CallRecord) -> Option<u32> {
     number_in(record.admit.facts.to.as_bytes())
 }
 
-/// A call's record in a copy of the state.
-pub(crate) fn record_of(state: &State, number: u32) -> Option<&CallRecord> {
-    state.calls().map(|record| &**record).find(|record| number_of(record) == Some(number))
+/// Which call a live one is.
+pub(crate) fn live_number(call: LiveCall<'_>) -> Option<u32> {
+    number_in(call.numbers()[1].as_bytes())
+}
+
+/// A call's record in a copy of the main group's state.
+pub(crate) fn record_of(state: &State, number: u32) -> Option<&Arc<CallRecord>> {
+    state.calls().find(|record| number_of(record) == Some(number))
+}
+
+/// The records of a node's own calls that its shards keep.
+pub(crate) fn in_shards(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
+    let (shards, life, mut own) = (node.cluster().shards(), node.cluster().booted().incarnation, Vec::new());
+    shards.read(|_, _, state| own.extend(state.calls().filter(|it| it.id.incarnation() == life).cloned()));
+    own.retain(|it| shards.record(it.id).is_some_and(|current| Arc::ptr_eq(it, &current)));
+    own
+}
+
+/// Those, and what its copy of the main group has.
+pub(crate) fn records(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
+    let mut records = in_shards(node);
+    node.cluster().read(|state| records.extend(state.calls().cloned()));
+    records
 }
 
 /// How far each node's copy had come at the last look. One that moves on by several entries at once hides what was true
@@ -226,7 +248,8 @@ impl Watch {
         self.seen.retain(|id, _| nodes.iter().any(|node| node.cluster().node().0 == *id));
         let seen = &mut self.seen;
         let moved = nodes.iter().filter(|node| {
-            let applied = node.cluster().applied();
+            let mut applied = node.cluster().applied();
+            node.cluster().shards().read(|_, (index, _), _| applied += index << 32);
             seen.insert(node.cluster().node().0, applied) != Some(applied)
         });
         moved.cloned().collect()
@@ -345,6 +368,10 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(Hidden::new(effects.clone())),
     ];
     all.extend(plan.prepaid().map(|prepaid| Box::new(PaidFor::new(prepaid)) as Box<dyn Invariant>));
+    if plan.shard_size > 0 {
+        all.push(Box::new(NothingUnlent::default()));
+        all.push(Box::new(EqualShards::new(plan, effects.clone())));
+    }
     // The polite are reached wherever they spoke from.
     if !plan.variety.manners.is_empty() {
         all.push(Box::new(RightWay::new(effects.clone())));

@@ -238,8 +238,8 @@ impl Redirected {
     }
 
     /// What is wrong with the records of a copy of the state.
-    fn of_state(&mut self, state: &State) -> Option<String> {
-        for record in state.calls() {
+    fn of_state(&mut self, state: &State, in_shards: &[Arc<CallRecord>]) -> Option<String> {
+        for record in state.calls().chain(in_shards) {
             // Another copy may have come further.
             let seen = self.parties.get(&record.id).map_or(0, |(attempts, _)| *attempts);
             if let Some(tried) = record.attempts.last().filter(|_| record.attempts.len() > seen) {
@@ -319,7 +319,10 @@ impl Invariant for Redirected {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         // Nobody was sent anywhere yet.
         let moved = view.moved.iter().filter(|_| self.has_moved).cloned().collect::<Vec<_>>();
-        moved.iter().find_map(|node| node.cluster().read(|state| self.of_state(state)))
+        moved.iter().find_map(|node| {
+            let own = super::in_shards(node);
+            node.cluster().read(|state| self.of_state(state, &own))
+        })
     }
 }
 

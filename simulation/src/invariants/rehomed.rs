@@ -73,10 +73,7 @@ impl Rehomed {
     /// at its old address: nobody needs to hear of that.
     fn find_adopted(&mut self, at: Instant, state: &State) {
         for record in state.calls() {
-            let owner = match state.home(record.home).map(|home| &home.kind) {
-                Some(HomeKind::Fixed { of }) => Some(*of),
-                _ => None,
-            };
+            let owner = owner(state, record.home);
             let read = || (record.home, owner, number_of(record));
             let (home, whose, number) = self.homes.entry(record.id).or_insert_with(read);
             let before = (std::mem::replace(home, record.home), std::mem::replace(whose, owner));
@@ -132,6 +129,14 @@ fn contact(bytes: &[u8]) -> Option<IpAddr> {
     host.split([':', ';', '>']).next()?.parse().ok()
 }
 
+/// Whose own address a home is.
+fn owner(state: &State, home: HomeId) -> Option<NodeId> {
+    match state.home(home)?.kind {
+        HomeKind::Fixed { of } => Some(of),
+        HomeKind::Floating(_) => None,
+    }
+}
+
 impl Invariant for Rehomed {
     fn clause(&self) -> &'static str {
         "I-8 who talks in an adopted call is told where it lives"
@@ -174,6 +179,17 @@ impl Invariant for Rehomed {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
+        for node in view.moved {
+            let mut kept = Vec::new();
+            node.cluster().shards().read(|_, _, state| {
+                kept.extend(state.calls().filter(|it| !self.homes.contains_key(&it.id)).cloned())
+            });
+            node.cluster().read(|state| {
+                self.homes
+                    .extend(kept.iter().map(|it| (it.id, (it.home, owner(state, it.home), number_of(it)))))
+            });
+        }
+
         let serves = |node: &NodeHandle, machine: u64| {
             node.addresses().iter().any(|(_, at)| node_at(at.ip()) == Some(machine))
         };

@@ -19,7 +19,7 @@ pub struct Slots {
 /// Live calls hold all slots, and no more than there are.
 fn sums_differ(state: &State) -> Option<String> {
     let held = state.slots().count();
-    let named: usize = state.calls().map(|record| record.slots.len()).sum();
+    let named: usize = state.live().iter().map(|call| call.slots().len()).sum();
     (held != named).then(|| format!("{held} slots are held, and live calls name {named}"))
 }
 
@@ -34,16 +34,17 @@ fn wrong(state: &State) -> Option<String> {
             return Some(format!("{} counts {counted} and holds {held}", scope.name()));
         }
     }
-    let orphan = state.slots().find(|(_, call, _)| state.call(*call).is_none());
+    let orphan = state.slots().find(|(_, call, _)| state.live_call(*call).is_none());
     if let Some((scope, call, _)) = orphan {
         return Some(format!("{} holds a slot of call {call}, which does not live", scope.name()));
     }
-    let forgotten = state.calls().find(|record| {
+    let live = state.live();
+    let forgotten = live.iter().find(|call| {
         let is_held =
-            |slot: &trunk::Slot| held.get(&slot.scope).is_some_and(|of| of.contains(&(record.id, slot.side)));
-        !record.slots.iter().all(is_held)
+            |slot: &trunk::Slot| held.get(&slot.scope).is_some_and(|of| of.contains(&(call.id(), slot.side)));
+        !call.slots().iter().all(is_held)
     });
-    forgotten.map(|record| format!("call {} lives and its slot is gone", record.id))
+    forgotten.map(|call| format!("call {} lives and its slot is gone", call.id()))
 }
 
 impl Invariant for Slots {

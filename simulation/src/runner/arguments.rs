@@ -101,6 +101,9 @@ impl Arguments {
                 "--nodes" => {
                     read.cut.nodes = Some(value.parse().ok().filter(|nodes| (3..=15).contains(nodes))?)
                 }
+                "--shard-size" => {
+                    read.cut.shard_size = Some(value.parse().ok().filter(|it| [0, 3, 5].contains(it))?)
+                }
                 "--calls" => read.cut.calls = Some(value.parse().ok()?),
                 "--rate" => read.rate = value.parse().ok().filter(|rate| *rate > 0)?,
                 "--plant" => read.plant = Some(value.clone()),
@@ -130,6 +133,9 @@ pub fn cut_words(cut: &Cut) -> String {
     }
     if let Some(nodes) = cut.nodes {
         let _ = write!(words, " --nodes {nodes}");
+    }
+    if let Some(size) = cut.shard_size {
+        let _ = write!(words, " --shard-size {size}");
     }
     if let Some(calls) = cut.calls {
         let _ = write!(words, " --calls {calls}");

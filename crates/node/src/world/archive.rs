@@ -95,7 +95,7 @@ impl Writer {
         match heard {
             Heard::Message(head, message) => self.picker.pass(head, message, |call| {
                 let site = site.upgrade()?;
-                let record = site.cluster.read(|state| state.call(call).cloned())?;
+                let record = site.cluster.record(call)?;
                 Some(known(&record, &site.cluster.resources()))
             }),
             Heard::Ended(call, known) => self.picker.end(call, &known, self.shelf.clock.wall_us()),

@@ -59,9 +59,7 @@ impl Callers {
         if let Some(id) = self.known.get(&call) {
             return id.clone();
         }
-        let record = |site: Arc<Site>| {
-            site.cluster.read(|state| state.call(call).map(|record| record.admit.facts.call_id.clone()))
-        };
+        let record = |site: Arc<Site>| site.cluster.call_id(call);
         let Some(id) = self.site.upgrade().and_then(record) else { return line.call_id.clone() };
         if self.known.len() >= CALLS_MAX {
             // Ids rise: the first is the oldest.

@@ -1,0 +1,264 @@
+//! One Raft group on one node: what the main group and a shard have in common.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::sync::Arc;
+use std::task::Context;
+use std::time::Duration;
+
+use call::NodeId;
+use env::Purpose;
+use openraft::async_runtime::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
+use openraft::raft::{ClientWriteResult, TransferLeaderRequest};
+use openraft::type_config::alias::WatchReceiverOf;
+use openraft::{Config, ServerState};
+
+use super::exchange::Exchange;
+use super::frame::{Answer, Frame, Request};
+use super::machine::{Machine, Replicated};
+use super::network::Network;
+use super::pending_answers::{Making, PendingAnswers};
+use super::runtime::Ambient;
+use super::snapshot_transfer::Inbox;
+use super::store::Store;
+use super::types::{self, Entry, Told, TypeConfig};
+use super::{Leader, Place, Received, Stopped};
+use crate::cluster::Seams;
+use crate::command::{Batch, Stamped};
+use crate::log::Log;
+use crate::shard::ShardId;
+
+/// A node's part in one group.
+#[derive(Clone)]
+pub(crate) struct Group {
+    pub(super) raft: openraft::Raft<TypeConfig, Machine>,
+    pub(super) ambient: Arc<Ambient>,
+    pub(super) exchange: Arc<Exchange>,
+    pub(super) server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    log: Log,
+    inbox: Inbox,
+    node: NodeId,
+}
+
+/// What a node begins with in a group.
+pub(crate) struct Beginning {
+    pub(crate) node: NodeId,
+    pub(crate) shard: ShardId,
+    pub(crate) detect: Duration,
+    pub(crate) log: Log,
+    pub(crate) seams: Seams,
+    pub(crate) chance: machine::Rng,
+    pub(crate) replicated: Arc<dyn Replicated>,
+    pub(crate) place: Place,
+}
+
+impl Group {
+    /// Begins: what is known to be committed is applied.
+    pub(super) async fn start(begin: Beginning, config: Config, first_ticket: u64) -> Result<Group, Stopped> {
+        let Beginning { node, shard, detect, log, seams, chance, replicated, place } = begin;
+        let Seams { clock, spawn, disk, frames, .. } = seams;
+        let config = Arc::new(config.validate().map_err(|error| Stopped::new(&error))?);
+        let (ambient, store) =
+            (Ambient::new(spawn.clone(), chance), Store::new(log.clone(), frames.is_some()));
+        let exchange = Exchange::new(shard, frames, clock, spawn, first_ticket);
+        let network = Network { exchange: exchange.clone(), disk: disk.clone(), patience: detect };
+        let inbox = Inbox::new(disk.clone(), replicated.clone());
+        let machine = Machine::new(replicated, exchange.clone(), disk, place.0);
+        let started = openraft::Raft::new(node.0, config, network, store, machine);
+        let raft = ambient.scope(started).await.map_err(|error| Stopped::new(&error))?;
+        Ok(Group { server: raft.server_metrics(), raft, ambient, exchange, log, inbox, node })
+    }
+
+    /// Begins in a group of these voters that has no ticks and no heartbeats: its leader leads until another is told to
+    /// [`succeed`](Group::succeed) it. Each voter founds it alike.
+    pub(crate) async fn start_quiet(mut begin: Beginning, voters: &[NodeId]) -> Result<Group, Stopped> {
+        let config = Config {
+            enable_tick: false,
+            // How long a vote is waited for, and how long a leader takes entries after a majority has last answered it.
+            election_timeout_min: begin.detect.as_millis() as u64 * 4,
+            election_timeout_max: QUIET_LEAD_MS,
+            ..super::config(begin.detect)
+        };
+        let first_ticket = begin.chance.next_u64();
+        let group = Group::start(begin, config, first_ticket).await?;
+        if group.log.last().is_none() {
+            let members: BTreeMap<_, _> = voters.iter().map(|it| (it.0, types::Place { at: None })).collect();
+            if let Err(error) = group.scope(group.raft.initialize(members)).await {
+                tracing::debug!(%error, "the others found the shard");
+            }
+        }
+        Ok(group)
+    }
+
+    /// Hands a batch to the log. `told` hears whether it was applied; it was not if this node does not lead.
+    pub(crate) async fn submit(
+        &self,
+        stamped: Arc<Stamped>,
+        told: impl FnOnce(bool) + Send + 'static,
+    ) -> Result<(), Stopped> {
+        let told = Told::new(|result: ClientWriteResult<TypeConfig>| told(result.is_ok()));
+        let written = self.raft.client_write_ff(Entry(stamped), Some(told));
+        self.ambient.scope(written).await.map_err(|error| Stopped::new(&error))
+    }
+
+    /// Sends a batch to the node that leads; `false` if it is lost.
+    pub(crate) fn propose_to(&self, leader: NodeId, stamped: Arc<Stamped>) -> bool {
+        self.exchange.send(leader.0, Purpose::Raft, &Frame::Propose(stamped))
+    }
+
+    /// Tells a node that its batch did not reach the log.
+    pub(crate) fn refuse(&self, node: NodeId, batch: &Batch) {
+        // Lost, the node finds out by waiting.
+        self.exchange.send(node.0, Purpose::Raft, &Frame::Refused(batch.incarnation, batch.seq));
+    }
+
+    /// Who leads now, and in which term.
+    pub(crate) fn leader(&self) -> (Leader, u64) {
+        let server = self.server.borrow_watched();
+        let leader = match server.current_leader {
+            Some(leader) if leader != self.node.0 => Leader::Other(NodeId(leader)),
+            Some(_) if server.state == ServerState::Leader => Leader::Me,
+            _ => Leader::Unknown,
+        };
+        (leader, server.vote.leader_id.term)
+    }
+
+    /// Waits until another leads, or the members are others. `false` once Raft has ended.
+    pub(crate) async fn changed(&mut self) -> bool {
+        self.server.changed().await.is_ok()
+    }
+
+    /// Adapts to who votes: they are the first to get entries, and to write them.
+    pub(crate) fn note_voters(&self) {
+        let server = self.server.borrow_watched();
+        let membership = server.membership_config.membership();
+        let mut voters: BTreeSet<u64> = membership.voter_ids().collect();
+        let only_learns = !voters.remove(&self.node.0) && membership.get_node(&self.node.0).is_some();
+        self.log.set_patient(only_learns && server.state != ServerState::Leader);
+        self.exchange.followers.set_voters(voters);
+    }
+
+    /// Where requests of other nodes are answered.
+    pub(crate) fn answers(&self) -> PendingAnswers {
+        PendingAnswers::new(self.exchange.clone())
+    }
+
+    /// The link to a node is gone.
+    pub(crate) fn lost(&self, node: NodeId) {
+        self.exchange.lost(node.0);
+    }
+
+    /// Runs a task without which this node is deaf or mute: if it panics, this node's part in consensus has ended.
+    pub(crate) async fn vital(self, name: &'static str, task: impl Future<Output = ()>) {
+        self.ambient.watch(name, task).await;
+    }
+
+    /// Runs a task that may call into Raft.
+    pub(crate) async fn scope<F: Future>(&self, task: F) -> F::Output {
+        self.ambient.scope(task).await
+    }
+
+    /// Asks for a snapshot; the log before it goes once it is on disk.
+    pub(crate) async fn snapshot(&self) -> Result<(), Stopped> {
+        let asked = async { self.raft.trigger().snapshot().await };
+        self.ambient.scope(asked).await.map_err(|error| Stopped::new(&error))
+    }
+
+    /// Stands for election in the place of a leader whose process has ended, as if it had handed over its lead:
+    /// the others vote without waiting for its silence. Votes need no such wait to be safe.
+    pub(crate) async fn succeed(&self) {
+        let known = self.raft.with_raft_state(|state| *state.vote_ref());
+        let stand = async {
+            // How far the leader's log went, nobody can say: whoever has less than a voter is refused by it.
+            let request = TransferLeaderRequest::new(known.await.ok()?, self.node.0, None);
+            self.raft.handle_transfer_leader(request).await.ok()
+        };
+        // One that stops or has voted since need not stand.
+        let _ = self.ambient.scope(stand).await;
+    }
+
+    /// Ends; what is not committed is found again at the next start.
+    pub(crate) async fn stop(&self) {
+        // openraft may panic when it is asked about a core that has failed, if somebody asked before and did not wait
+        // for the answer: it is left alone then.
+        if self.stopped().is_none() {
+            // Whether it stops of itself meanwhile makes no difference.
+            let _ = self.ambient.scope(self.raft.shutdown()).await;
+        }
+    }
+
+    /// Takes a frame that came for this group.
+    pub(crate) fn receive(
+        &self,
+        answers: &mut PendingAnswers,
+        from: NodeId,
+        bytes: &[u8],
+        cx: &mut Context<'_>,
+    ) -> Option<Received> {
+        self.sort(answers, from, bytes, cx, |request| Box::pin(self.clone().answer(from, request)))
+    }
+
+    /// The same, where another answers requests.
+    pub(super) fn sort(
+        &self,
+        answers: &mut PendingAnswers,
+        from: NodeId,
+        bytes: &[u8],
+        cx: &mut Context<'_>,
+        answer: impl FnOnce(Request) -> Making,
+    ) -> Option<Received> {
+        match Frame::decode(bytes) {
+            Ok(Frame::Ask(ticket, request)) => answers.take(from.0, ticket, answer(request), cx),
+            Ok(Frame::Answer(ticket, answer)) => self.exchange.answered(from.0, ticket, answer),
+            Ok(Frame::Propose(stamped)) => return Some(Received::Proposed(stamped)),
+            Ok(Frame::Refused(incarnation, seq)) => return Some(Received::Refused(incarnation, seq)),
+            Ok(Frame::Lease(ask)) => return Some(Received::Asked(ask)),
+            Ok(Frame::Leased(answer)) => return Some(Received::Leased(answer)),
+            Ok(Frame::Missing(span)) => return Some(Received::Missing(span)),
+            Ok(Frame::Found(lines)) => return Some(Received::Found(lines)),
+            Ok(Frame::Kept(upto)) => return Some(Received::Kept(upto)),
+            Err(error) => answers.complain(from.0, error),
+        }
+        None
+    }
+
+    /// Makes the answer to a request. If Raft has stopped there is nothing to say.
+    pub(super) async fn answer(self, from: NodeId, request: Request) -> Option<Answer> {
+        let raft = &self.raft;
+        match request {
+            Request::Append(request) if request.entries.is_empty() => {
+                // A heartbeat is answered once all before it is on disk.
+                self.log.flush();
+                raft.append_entries(request).await.ok().map(Answer::Appended)
+            }
+            Request::Append(request) => raft.append_entries(request).await.ok().map(Answer::Appended),
+            Request::Mention(request) => {
+                let answer = raft.append_entries(request).await.ok();
+                answer.filter(|answer| !answer.is_success()).map(Answer::Appended)
+            }
+            Request::Vote(request) => raft.vote(request).await.ok().map(Answer::Voted),
+            Request::PreVote(request) => raft.pre_vote(request).await.ok().map(Answer::Voted),
+            Request::Transfer(request) => {
+                raft.handle_transfer_leader(request).await.ok().map(Answer::Transferred)
+            }
+            Request::Chunk(chunk) => Some(self.inbox.take(from, chunk).await),
+            Request::Delivered(delivered) => self.inbox.install(from, raft, delivered).await,
+            // About the members of the cluster.
+            Request::Change(_) | Request::Meet(_) | Request::Inquire(_) => None,
+        }
+    }
+
+    /// Why it has stopped, if it has.
+    pub(crate) fn stopped(&self) -> Option<Stopped> {
+        if let Some(why) = self.ambient.broken() {
+            return Some(Stopped::new(&why));
+        }
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.running_state.as_ref().err().map(Stopped::new)
+    }
+}
+
+/// A hundred years. Nothing is read on a leader's word alone, so no safety rests on it.
+const QUIET_LEAD_MS: u64 = 100 * 365 * 86_400_000;

@@ -1,0 +1,62 @@
+//! The frame of a snapshot: eight bytes that say what it is, a version, and sections in chunks, each with its CRC32C.
+
+use std::ops::ControlFlow;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec;
+use crate::state::SnapshotError;
+
+/// The chunks of a file of these sections, made one by one as they are asked for.
+pub(crate) fn write<S: Serialize>(
+    magic: [u8; 8],
+    mut sections: impl Iterator<Item = S>,
+) -> impl Iterator<Item = Vec<u8>> {
+    let next = move || {
+        let mut chunk = vec![0; 8];
+        while chunk.len() < CHUNK {
+            let Some(section) = sections.next() else { break };
+            codec::append(&section, &mut chunk);
+        }
+        let payload = chunk.get(8..).filter(|payload| !payload.is_empty())?;
+        let header = [payload.len() as u32, crc32c::crc32c(payload)];
+        chunk.splice(..8, header.into_iter().flat_map(u32::to_le_bytes));
+        Some(chunk)
+    };
+    std::iter::once([&magic[..], &[codec::VERSION]].concat()).chain(std::iter::from_fn(next))
+}
+
+/// Gives each section to `take`, with the error for one that makes no sense, until that has found the last one. Any bytes may
+/// be given.
+pub(crate) fn read<S: DeserializeOwned, T>(
+    magic: [u8; 8],
+    bytes: &[u8],
+    mut take: impl FnMut(S, SnapshotError) -> Result<ControlFlow<T>, SnapshotError>,
+) -> Result<T, SnapshotError> {
+    let mut rest = match bytes.strip_prefix(&magic).ok_or(SnapshotError::Magic)?.split_first() {
+        Some((&codec::VERSION, rest)) => rest,
+        Some((version, _)) => return Err(SnapshotError::Version(*version)),
+        None => return Err(SnapshotError::Short),
+    };
+    loop {
+        let damaged = SnapshotError::Damaged((bytes.len() - rest.len()) as u64);
+        let (len, after) = rest.split_first_chunk().ok_or(SnapshotError::Short)?;
+        let (crc, after) = after.split_first_chunk().ok_or(SnapshotError::Short)?;
+        let (mut chunk, after) =
+            after.split_at_checked(u32::from_le_bytes(*len) as usize).ok_or(SnapshotError::Short)?;
+        if crc32c::crc32c(chunk) != u32::from_le_bytes(*crc) {
+            return Err(damaged);
+        }
+        while !chunk.is_empty() {
+            let (section, used) = codec::decode_prefix(chunk).map_err(|_| damaged)?;
+            chunk = chunk.get(used..).unwrap_or_default();
+            if let ControlFlow::Break(whole) = take(section, damaged)? {
+                return if chunk.is_empty() { Ok(whole) } else { Err(damaged) };
+            }
+        }
+        rest = after;
+    }
+}
+
+const CHUNK: usize = 1 << 20;

@@ -1,0 +1,116 @@
+//! Between the groups and the node: outcomes of calls pass the router, and what concerns shards wakes their tasks.
+
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+
+use call::CallRecord;
+use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
+
+use super::ShardId;
+use super::member::lock;
+use super::router::Router;
+use crate::command::{Batch, Command, Outcome};
+use crate::replica::Applied;
+use crate::state::Delta;
+
+/// Hears all groups of a node. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Audience(Arc<Shared>);
+
+struct Shared {
+    node: Mutex<Box<dyn Applied>>,
+    /// Of a node that puts calls into shards.
+    router: OnceLock<Weak<Mutex<Router>>>,
+    wake: Notify,
+}
+
+impl Audience {
+    pub(crate) fn new(node: Box<dyn Applied>) -> Audience {
+        Audience(Arc::new(Shared { node: Mutex::new(node), router: OnceLock::new(), wake: Notify::new() }))
+    }
+
+    /// All calls go by way of this router.
+    pub(super) fn attach(&self, router: &Arc<Mutex<Router>>) {
+        self.0.router.get_or_init(|| Arc::downgrade(router));
+    }
+
+    fn route(&self, work: impl FnOnce(&mut Router)) {
+        if let Some(router) = self.0.router.get().and_then(Weak::upgrade) {
+            work(&mut lock(&router));
+        }
+    }
+
+    /// There may be something to do about shards.
+    pub(super) fn wake(&self) {
+        self.0.wake.notify_waiters();
+    }
+
+    /// Waits for the next such moment from now on.
+    pub(super) fn woken(&self) -> Notified<'_> {
+        self.0.wake.notified()
+    }
+
+    /// A group has applied a batch of this node's.
+    pub(super) fn applied(&self, batch: &Batch, mut outcomes: Vec<Outcome>) {
+        self.route(|router| {
+            for (command, outcome) in batch.commands.iter().zip(&mut outcomes) {
+                if let Command::Call { call, home, epoch, command } = command {
+                    let said = std::mem::replace(outcome, Outcome::Elsewhere);
+                    let heard = router.applied(ShardId(batch.shard), (*home, *epoch, *call), command, said);
+                    *outcome = heard.map_or(Outcome::Elsewhere, Outcome::Call);
+                }
+            }
+        });
+        lock(&self.0.node).outcomes(batch, outcomes);
+    }
+
+    /// The same, and nobody knows what came of it.
+    pub(super) fn lost(&self, batch: &Batch) {
+        let mut batch = batch.clone();
+        self.route(|router| {
+            batch.commands.retain(|command| match command {
+                Command::Call { call, home, epoch, .. } => {
+                    router.lost(ShardId(batch.shard), (*home, *epoch, *call))
+                }
+                _ => true,
+            });
+        });
+        lock(&self.0.node).unknown(&batch);
+    }
+
+    /// Calls of this node's have ended in a shard.
+    pub(super) fn ended(&self, records: &[Arc<CallRecord>]) {
+        records.iter().for_each(|record| lock(&self.0.node).ended(record));
+    }
+}
+
+impl Applied for Audience {
+    fn outcomes(&mut self, batch: &Batch, outcomes: Vec<Outcome>) {
+        self.applied(batch, outcomes);
+    }
+
+    fn deltas(&mut self, index: u64, deltas: &[Delta]) {
+        if deltas.iter().any(|delta| matches!(delta, Delta::HomeMoved { .. })) {
+            self.route(Router::forget_lost_homes);
+        }
+        if deltas.iter().any(|delta| matches!(delta, Delta::Shards)) {
+            self.route(Router::retry);
+            self.wake();
+        }
+        lock(&self.0.node).deltas(index, deltas);
+    }
+
+    fn replaced(&mut self, index: u64) {
+        self.route(Router::forget_lost_homes);
+        self.wake();
+        lock(&self.0.node).replaced(index);
+    }
+
+    fn unknown(&mut self, batch: &Batch) {
+        self.lost(batch);
+    }
+
+    fn fenced(&mut self) {
+        lock(&self.0.node).fenced();
+    }
+}

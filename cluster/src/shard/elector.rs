@@ -1,0 +1,91 @@
+//! When a node stands for election in a shard. There are no heartbeats to miss: it stands when the main group holds the leader
+//! dead, when nobody leads, or when its own batch waits in vain.
+
+use std::time::Duration;
+
+use machine::Instant;
+
+/// What a node sees of a shard's leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sight {
+    /// It is this node, or nothing speaks against it.
+    Well,
+    /// The main group holds it dead.
+    Dead,
+    /// There is none.
+    Missing,
+    /// A batch has waited for so long, and the leader has been silent for so long.
+    Awaited { waited: Duration, silent: Duration },
+}
+
+/// One node's patience.
+#[derive(Debug)]
+pub(super) struct Elector {
+    detect: Duration,
+    /// How much longer it waits than the first node of the shard, so that not all stand at once.
+    delay: Duration,
+    /// The term, and since when it is that, or this node last stood.
+    term: (u64, Instant),
+    /// How often it has stood since all was well.
+    tries: u32,
+}
+
+impl Elector {
+    /// Of the node at this place among the shard's.
+    pub(super) fn new(detect: Duration, place: u32, now: Instant) -> Elector {
+        Elector { detect, delay: detect / 20 * place, term: (0, now), tries: 0 }
+    }
+
+    /// Whether it stands now.
+    pub(super) fn stands(&mut self, now: Instant, term: u64, sight: Sight) -> bool {
+        if term != self.term.0 {
+            self.term = (term, now);
+        }
+        let patience = self.detect / 4 + self.delay;
+        let is_needed = match sight {
+            Sight::Well => {
+                self.tries = 0;
+                false
+            }
+            Sight::Dead | Sight::Missing => true,
+            Sight::Awaited { waited, silent } => waited.min(silent) >= patience || waited >= self.detect * 2,
+        };
+        // An election gets more time with each one that fails: links or disks may be slow.
+        let stands = is_needed && now.since(self.term.1) >= patience * (1 << self.tries.min(DOUBLINGS_MAX));
+        if stands {
+            (self.term.1, self.tries) = (now, self.tries.saturating_add(1));
+        }
+        stands
+    }
+
+    /// A node of the shard can be reached again: elections that failed say nothing of the next.
+    pub(super) fn hope(&mut self) {
+        self.tries = 0;
+    }
+}
+
+const DOUBLINGS_MAX: u32 = 4;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// At which milliseconds of the tenth second the second node of a shard stands, if all was well before.
+    fn stands(sight: impl Fn(Duration) -> Sight) -> Vec<u32> {
+        let mut elector = Elector::new(MS * 500, 1, Instant::ZERO);
+        (0..=1_000)
+            .filter(|ms| elector.stands(Instant::ZERO + MS * (9_000 + ms), 0, sight(MS * *ms)))
+            .collect()
+    }
+
+    #[test]
+    fn a_node_stands_when_it_has_a_reason_and_then_less_and_less_often() {
+        // A quarter of 500 ms, and a twentieth for its place: 150 ms, doubled with each try.
+        assert_eq!(stands(|_| Sight::Well), [0; 0]);
+        assert_eq!(stands(|_| Sight::Dead), [0, 300, 900]);
+        assert_eq!(stands(|waited| Sight::Awaited { waited, silent: MS * 9_000 }), [150, 450]);
+        assert_eq!(stands(|waited| Sight::Awaited { waited, silent: MS }), [1_000]);
+    }
+}

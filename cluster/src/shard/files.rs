@@ -1,0 +1,68 @@
+//! The files of a shard: those of a group, in the node's data directory, with its number before their names.
+
+use std::io;
+use std::sync::Arc;
+
+use env::{Disk, DiskDone, DiskOp, FileEntry, Lane};
+
+use super::ShardId;
+
+/// A shard's part of a directory.
+pub(super) struct Files {
+    disk: Arc<dyn Disk>,
+    prefix: String,
+}
+
+impl Files {
+    pub(super) fn new(disk: Arc<dyn Disk>, shard: ShardId) -> Files {
+        Files { disk, prefix: format!("{PREFIX}{shard}-") }
+    }
+
+    fn name(&self, file: &str) -> Arc<str> {
+        [&self.prefix, file].concat().into()
+    }
+}
+
+impl Disk for Files {
+    fn list(&self) -> io::Result<Vec<FileEntry>> {
+        let own = |it: FileEntry| {
+            Some(FileEntry { name: it.name.strip_prefix(&self.prefix)?.to_owned(), len: it.len })
+        };
+        Ok(self.disk.list()?.into_iter().filter_map(own).collect())
+    }
+
+    fn read(&self, file: &str, at: u64, max: usize) -> io::Result<Vec<u8>> {
+        self.disk.read(&self.name(file), at, max)
+    }
+
+    fn submit(&self, lane: Lane, mut op: DiskOp, done: DiskDone) {
+        match &mut op {
+            DiskOp::Rename { from, to } => (*from, *to) = (self.name(from), self.name(to)),
+            DiskOp::Write { file, .. }
+            | DiskOp::Allocate { file, .. }
+            | DiskOp::WriteWhole { file, .. }
+            | DiskOp::Truncate { file, .. }
+            | DiskOp::Remove { file } => *file = self.name(file),
+        }
+        self.disk.submit(lane, op, done);
+    }
+}
+
+/// Removes the files of shards that are gone. What stays is found the next time.
+pub(super) fn sweep(disk: &dyn Disk, is_gone: impl Fn(ShardId) -> bool) {
+    let shard = |name: &str| name.strip_prefix(PREFIX)?.split_once('-')?.0.parse().ok().map(ShardId);
+    for FileEntry { name, .. } in disk.list().unwrap_or_default() {
+        if shard(&name).is_some_and(&is_gone) {
+            let op = DiskOp::Remove { file: name.as_str().into() };
+            let done = move |result: io::Result<()>, _| {
+                if let Err(error) = result {
+                    tracing::warn!(%error, name, "a file of a shard that is gone stays");
+                }
+            };
+            // Behind the last writes of its log, which would make it anew.
+            disk.submit(Lane::Log, op, Box::new(done));
+        }
+    }
+}
+
+const PREFIX: &str = "shard-";

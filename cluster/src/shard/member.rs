@@ -1,0 +1,229 @@
+//! A node's part in one shard: its copy, its log, and its stream of proposals.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
+
+use call::{Incarnation, NodeId};
+use env::{Chunks, Task};
+use futures::StreamExt as _;
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use machine::Instant;
+
+use super::files::Files;
+use super::{Audience, MainGroup, ShardCommand, ShardId, ShardState};
+use crate::cluster::{OpenError, Seams, chance};
+use crate::command::Stamped;
+use crate::log::{Log, LogHealth};
+use crate::outbox::Outbox;
+use crate::proposer::{Pace, Proposer};
+use crate::raft::{Beginning, Group, Install, RaftError, Received, Replicated, find_snapshot, of_shard};
+use crate::rounds::Rounds;
+use crate::state::SnapshotError;
+
+/// This node in a shard.
+pub(crate) struct Member {
+    pub(super) id: ShardId,
+    pub(crate) outbox: Outbox,
+    pub(super) log: Log,
+    main: Arc<MainGroup>,
+    copy: Arc<ShardCopy>,
+    /// How many of the shard's letters this process has put into its stream to the main group.
+    carried: Mutex<u64>,
+    running: Mutex<Running>,
+}
+
+#[derive(Default)]
+struct Running {
+    tasks: Vec<Box<dyn Task>>,
+    frames: Option<UnboundedSender<(NodeId, Vec<u8>)>>,
+    /// When each of the others was last heard in this shard.
+    heard: BTreeMap<NodeId, Instant>,
+}
+
+/// The shard's state on this node, and who hears of it.
+struct ShardCopy {
+    node: NodeId,
+    state: Mutex<ShardState>,
+    applied: AtomicU64,
+    proposer: Proposer,
+    audience: Audience,
+}
+
+impl Member {
+    /// Opens what the disk holds of a shard. It takes no part before [`Member::begin`].
+    pub(super) async fn open(
+        main: Arc<MainGroup>,
+        id: ShardId,
+        voters: &[NodeId],
+    ) -> Result<Member, OpenError> {
+        let (config, node) = (&main.config, main.config.node);
+        let seams = Seams { disk: Arc::new(Files::new(main.seams.disk.clone(), id)), ..main.seams.clone() };
+        let mut chance = chance(&seams);
+        let log = Log::open(seams.disk.clone(), seams.clock.clone(), config.segment_len, chance.next_u64());
+        let log = log.await.map_err(RaftError::Log)?;
+        let (state, place) = find_snapshot(&*seams.disk, ShardState::from_snapshot)?;
+        // No heartbeat makes up for a lost word of a commit.
+        let pace = Pace { resend: config.detect / 2, ..config.pace };
+        let proposer = Proposer::new(seams.clock.clone(), pace, node);
+        let (state, applied, audience) = (Mutex::new(state), AtomicU64::new(0), main.audience.clone());
+        let copy = Arc::new(ShardCopy { node, state, applied, proposer: proposer.clone(), audience });
+        let (detect, replicated) = (config.detect, copy.clone());
+        let begin = Beginning {
+            node,
+            shard: id,
+            detect,
+            log: log.clone(),
+            seams: seams.clone(),
+            chance,
+            replicated,
+            place,
+        };
+        let group = Group::start_quiet(begin, voters).await.map_err(RaftError::Stopped)?;
+        let replica = main.replica.clone();
+        let outbox =
+            Outbox { proposer, group, rounds: Rounds::new(), time: Arc::new(move |_| replica.time()), seams };
+        Ok(Member { id, outbox, log, main, copy, carried: Mutex::default(), running: Mutex::default() })
+    }
+
+    /// Takes part, in this life of the node.
+    pub(super) fn begin(self: &Arc<Self>, life: Incarnation) {
+        let (outbox, audience) = (&self.outbox, self.main.audience.clone());
+        outbox.proposer.begin_in(self.id, life);
+        let ((frames, come), mut tasks) = (unbounded(), outbox.begin());
+        tasks.push(outbox.spawn("shard frames", self.clone().listen(come)));
+        tasks.push(outbox.spawn("shard leader", outbox.clone().follow(move |_| audience.wake())));
+        *lock(&self.running) = Running { tasks, frames: Some(frames), heard: BTreeMap::new() };
+    }
+
+    /// Takes no part any more.
+    pub(super) async fn stop(&self) {
+        std::mem::take(&mut *lock(&self.running)).tasks.iter().for_each(|task| task.abort());
+        self.outbox.group.stop().await;
+    }
+
+    /// A frame has come for this shard.
+    pub(super) fn receive(&self, from: NodeId, bytes: Vec<u8>) {
+        let mut running = lock(&self.running);
+        running.heard.insert(from, self.outbox.seams.clock.now());
+        if let Some(frames) = &running.frames {
+            // One that has stopped reads nothing.
+            drop(frames.unbounded_send((from, bytes)));
+        }
+    }
+
+    async fn listen(self: Arc<Self>, mut frames: UnboundedReceiver<(NodeId, Vec<u8>)>) {
+        let (outbox, mut answers) = (&self.outbox, self.outbox.group.answers());
+        let read = poll_fn(|cx| {
+            while let Poll::Ready(Some((from, bytes))) = frames.poll_next_unpin(cx) {
+                match of_shard(&bytes)
+                    .and_then(|(_, frame)| outbox.group.receive(&mut answers, from, frame, cx))
+                {
+                    Some(Received::Proposed(stamped)) => outbox.take(from, stamped),
+                    Some(Received::Refused(incarnation, seq)) => outbox.refused(incarnation, seq),
+                    _ => {}
+                }
+            }
+            answers.poll(cx);
+            Poll::<()>::Pending
+        });
+        outbox.group.scope(read).await;
+    }
+
+    /// When a node was last heard in this shard.
+    pub(super) fn heard(&self, node: NodeId) -> Instant {
+        lock(&self.running).heard.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Looks at this node's copy.
+    pub(super) fn read<R>(&self, look: impl FnOnce(&ShardState) -> R) -> R {
+        look(&lock(&self.copy.state))
+    }
+
+    /// The index of the last batch that this process has applied.
+    pub(super) fn applied(&self) -> u64 {
+        self.copy.applied.load(Ordering::Relaxed)
+    }
+
+    /// Whether a batch has waited for longer than an election takes.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.outbox.proposer.backlog().oldest >= self.main.config.detect
+    }
+
+    /// Why this node can't take part any more, if that is so.
+    pub(super) fn failure(&self) -> Option<String> {
+        match self.log.health() {
+            LogHealth::Failed(kind) => Some(format!("its log can't be written: {kind}")),
+            LogHealth::ReadOnly => Some("the disk is read-only".to_owned()),
+            _ => self.outbox.group.stopped().map(|why| why.to_string()),
+        }
+    }
+
+    /// How many of the shard's letters the main group has read, and how many this process has sent it.
+    pub(super) fn delivered(&self) -> Option<(u64, u64)> {
+        let read = self.main.replica.read(|state| Some(state.shards().get(self.id)?.post.read))?;
+        Some((read, *lock(&self.carried)))
+    }
+
+    /// Sends the main group the next parcel of news; false if there are none.
+    pub(super) fn carry(&self) -> bool {
+        let Some((read, _)) = self.delivered() else { return false };
+        let mut carried = lock(&self.carried);
+        let parcel = self.read(|state| state.news(read.max(*carried)));
+        let has_news = !parcel.letters.is_empty();
+        if has_news {
+            *carried = parcel.after + parcel.letters.len() as u64;
+            self.main.tell(ShardCommand::News(self.id, parcel));
+        }
+        has_news
+    }
+
+    /// Sends it all news: it has them before whatever this node proposes next.
+    pub(super) fn carry_all(&self) {
+        while self.carry() {}
+    }
+}
+
+impl Replicated for ShardCopy {
+    fn apply(&self, index: u64, _: u64, stamped: &Stamped) -> bool {
+        let (batch, mut ended) = (&stamped.batch, Vec::new());
+        let (verdict, is_awaited) = {
+            let mut state = lock(&self.state);
+            let before = state.awaited;
+            (state.apply(stamped, &mut ended), state.awaited != before)
+        };
+        self.applied.store(index, Ordering::Relaxed);
+        if batch.node == self.node
+            && let Some(outcomes) = self.proposer.applied(batch, verdict)
+        {
+            self.audience.ended(&ended);
+            self.audience.applied(batch, outcomes);
+        }
+        if is_awaited {
+            self.audience.wake();
+        }
+        is_awaited
+    }
+
+    fn pack(&self, label: Vec<u8>) -> Chunks {
+        Box::new(lock(&self.state).clone().into_snapshot(label))
+    }
+
+    fn unpack(self: Arc<Self>, bytes: &[u8]) -> Result<Install, SnapshotError> {
+        let (_, state) = ShardState::from_snapshot(bytes)?;
+        Ok(Arc::new(move |(_, index)| {
+            *lock(&self.state) = state.clone();
+            self.applied.store(index, Ordering::Relaxed);
+            if let Some(own) = self.proposer.under_way().filter(|it| state.has_applied(&it.batch)) {
+                self.proposer.forget(&own.batch);
+                self.audience.lost(&own.batch);
+            }
+        }))
+    }
+}
+
+pub(super) fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,59 @@
+//! Shards: small Raft groups that keep the calls of their nodes, so that the main group need not (docs/internals/shards.md).
+//!
+//! What the main group knows of them is in `state/shards.rs`. Here is the other side: what a shard agrees on (`state`), what
+//! both tell each other (`mail`), and what a node does about it.
+
+mod audience;
+mod courier;
+mod elector;
+mod files;
+mod mail;
+mod member;
+mod outline;
+mod plan;
+mod router;
+mod service;
+mod state;
+mod upkeep;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use audience::Audience;
+pub(crate) use mail::Post;
+pub use mail::{News, Nonce, Order, Parcel, ShardCommand, Whole};
+pub(crate) use outline::tokens_for;
+pub use outline::{Admitted, Outline};
+pub use plan::next_step;
+pub(crate) use service::MainGroup;
+pub use service::Shards;
+pub use state::ShardState;
+
+/// A group. A number is never used again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ShardId(pub u32);
+
+impl ShardId {
+    /// The main group: the first shard, which all nodes follow, and which can keep any call.
+    pub const MAIN: ShardId = ShardId(0);
+
+    /// The salt of a nonce whose first use is lent to this shard.
+    pub const fn salt(self, drawn: u64) -> u64 {
+        (self.0 as u64) << TAG_AT | drawn & ((1 << TAG_AT) - 1)
+    }
+
+    /// Whether a salt names this shard. No two at a time are named alike.
+    pub(crate) const fn is_named_by(self, salt: u64) -> bool {
+        self.salt(salt) == salt
+    }
+}
+
+impl fmt::Display for ShardId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The upper twelve bits of a salt are the lower ones of a shard's number.
+const TAG_AT: u32 = 52;

@@ -1,0 +1,132 @@
+//! What all nodes know of a call that a shard keeps: enough to count it, list it and find its node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use call::{Admit, CallId, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Refuse};
+use machine::WallTime;
+use serde::{Deserialize, Serialize};
+use trunk::{Direction, Name, Party, Scope, Slot};
+
+/// A live call without its dialogs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outline {
+    /// Its name.
+    pub id: CallId,
+    /// Who keeps its record.
+    pub shard: super::ShardId,
+    /// The home that its peers see.
+    pub home: HomeId,
+    /// The epoch of that home. A shard keeps no call beyond it.
+    pub epoch: Epoch,
+    /// What makes a copy of its INVITE one.
+    pub key: InviteKey,
+    /// Who calls.
+    pub caller: Party,
+    /// Who is called.
+    pub callee: Party,
+    /// Whose call it is.
+    pub tenant: Option<Name>,
+    /// Which way it goes.
+    pub direction: Direction,
+    /// The Call-ID of the caller's leg.
+    pub call_id: String,
+    /// The caller's number.
+    pub from: String,
+    /// The number that was called.
+    pub to: String,
+    /// When its INVITE came.
+    pub started_at: WallTime,
+    /// When it was answered.
+    pub answered_at: Option<WallTime>,
+    /// What it takes of limits.
+    pub slots: Vec<Slot>,
+}
+
+impl Outline {
+    /// The trunk that it is billed on.
+    pub(crate) fn billed_on(&self) -> Option<&Name> {
+        self.caller.trunk().or(self.callee.trunk())
+    }
+
+    /// What it leaves where its record is lost. Nobody knows how long it lasted, so it ends when it was last heard of.
+    pub(crate) fn written_off(&self, node: NodeId) -> Cdr {
+        let Outline { call_id, from, to, caller, callee, tenant, .. } = self.clone();
+        let known = Refuse {
+            key: self.key,
+            party: caller,
+            tenant,
+            facts: Facts { call_id, from, to, ..Facts::default() },
+            status: if self.answered_at.is_some() { 200 } else { 500 },
+            reason: format!("shard {} was lost with most of its nodes", self.shard),
+            started_at: self.started_at,
+            proof: None,
+        };
+        let mut cdr = Cdr::refused(self.id, &known, node);
+        (cdr.direction, cdr.trunk) = (self.direction, self.billed_on().cloned());
+        cdr.answered_at = self.answered_at.map(|at| at.max(self.started_at));
+        cdr.ended_at = cdr.answered_at.unwrap_or(self.started_at);
+        if let Party::Gateway { name } = callee {
+            cdr.gateway.get_or_insert(name);
+        }
+        cdr
+    }
+}
+
+/// A call that a shard has let in, and what it has used up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Admitted {
+    /// The call.
+    pub outline: Arc<Outline>,
+    /// The trunks in whose windows it counts.
+    pub windows: Vec<Name>,
+    /// The use of a nonce.
+    pub proof: Option<auth::Use>,
+}
+
+impl Admitted {
+    /// A call that goes to its first target, if it has one.
+    pub(super) fn new(
+        shard: super::ShardId,
+        id: CallId,
+        (home, epoch): (HomeId, Epoch),
+        admit: &Admit,
+    ) -> Option<Admitted> {
+        let outline = Outline {
+            id,
+            shard,
+            home,
+            epoch,
+            key: admit.key,
+            caller: admit.party.clone(),
+            callee: admit.plan.targets.first()?.party.clone(),
+            tenant: admit.plan.tenant.clone(),
+            direction: admit.plan.direction,
+            call_id: admit.facts.call_id.clone(),
+            from: admit.facts.from.clone(),
+            to: admit.facts.to.clone(),
+            started_at: admit.started_at,
+            answered_at: None,
+            slots: call::slots_for(&admit.plan, 0),
+        };
+        Some(Admitted { outline: Arc::new(outline), windows: admit.plan.windows.clone(), proof: admit.proof })
+    }
+
+    /// The tokens that it takes.
+    pub(crate) fn tokens(&self) -> BTreeMap<Scope, u32> {
+        tokens_for(&self.outline.slots, self.windows.iter().chain(self.outline.billed_on()))
+    }
+}
+
+/// The tokens that a call takes: one for each slot, and one of each further trunk that counts it or pays for it.
+pub(crate) fn tokens_for<'a>(
+    slots: impl IntoIterator<Item = &'a Slot>,
+    trunks: impl Iterator<Item = &'a Name>,
+) -> BTreeMap<Scope, u32> {
+    let mut tokens = BTreeMap::new();
+    slots.into_iter().for_each(|slot| *tokens.entry(slot.scope.clone()).or_default() += 1);
+    for name in trunks {
+        tokens.entry(Scope::Trunk(name.clone())).or_insert(1);
+    }
+    tokens
+}

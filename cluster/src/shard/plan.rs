@@ -1,0 +1,157 @@
+//! Which shards there should be: what the leader of the main group proposes next. A shard never changes its nodes. It moves by
+//! being closed, while its users get a new one.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use call::NodeId;
+use machine::ClusterTime;
+use machine::museum::planted;
+use trunk::Name;
+
+use super::{ShardCommand, ShardId};
+use crate::command::DrainedUntil;
+use crate::state::{Node, Shard, State, overdue};
+
+/// The next command towards shards as they should be; nothing if they are.
+pub fn next_step(state: &State, now: ClusterTime) -> Option<ShardCommand> {
+    let planner = Planner::new(state, now);
+    let first =
+        |is_it: &dyn Fn(ShardId, &Shard) -> bool| state.shards().iter().find(|(id, it)| is_it(*id, it));
+    // An empty one that is closing goes with the next command.
+    let close = first(&|id, it| if it.is_closing { it.is_empty() } else { planner.is_unfit(id, it) });
+    close
+        .map(|(id, _)| ShardCommand::Close(id))
+        .or_else(|| planner.found())
+        .or_else(|| Some(overdue(state, now)).filter(|it| !it.is_empty()).map(ShardCommand::Recall))
+        .or_else(|| first(&|_, it| planner.is_beyond_hope(it)).map(|(id, _)| ShardCommand::WriteOff(id)))
+}
+
+struct Planner<'a> {
+    state: &'a State,
+    now: ClusterTime,
+    /// How many nodes keep a shard; 0 where there are too few for two.
+    size: usize,
+    /// The nodes that could keep a new one.
+    able: Vec<NodeId>,
+    /// With fewer than three zones, one of them has a majority anyhow.
+    has_zones: bool,
+    /// Whether no node has come just now: others may follow, and it may not have said yet where it stands.
+    is_settled: bool,
+}
+
+impl<'a> Planner<'a> {
+    fn new(state: &'a State, now: ClusterTime) -> Planner<'a> {
+        let wishes = &state.shards().wishes;
+        let size =
+            wishes.values().map(|it| usize::from(it.size)).max().filter(|size| wishes.len() >= size * 2);
+        let able =
+            || state.nodes().filter(|(id, it)| it.alive && it.drained.is_none() && wishes.contains_key(id));
+        let newest = able().map(|(_, it)| it.since).chain(wishes.values().map(|it| it.since)).max();
+        Planner {
+            state,
+            now,
+            size: size.unwrap_or(0),
+            able: able().map(|(id, _)| id).collect(),
+            has_zones: able().map(|(_, it)| zone(it)).collect::<BTreeSet<_>>().len() >= 3
+                && !planted("shard-in-one-zone"),
+            is_settled: newest.is_none_or(|at| now.since(at) >= SETTLED),
+        }
+    }
+
+    fn is_unfit(&self, id: ShardId, shard: &Shard) -> bool {
+        let stays = |id: &NodeId| {
+            let is_there = |it: &Node| it.alive || self.now.since(it.since) < GONE;
+            self.state.shards().wishes.contains_key(id)
+                && self
+                    .state
+                    .node(*id)
+                    .is_some_and(|it| is_there(it) && it.drained != Some(DrainedUntil::Resume))
+        };
+        let is_crowded = || {
+            let best = self.pick(*self.able.first().filter(|_| self.is_settled)?)?;
+            Some(self.crowding(&best) < self.crowding(&shard.replicas))
+        };
+        shard.replicas.len() != self.size
+            || (!shard.replicas.iter().all(stays) && !planted("shard-stays-short"))
+            || self.users(id) == 0
+            || is_crowded() == Some(true)
+    }
+
+    /// Whether whoever is left of a lost shard has had the time to bring what it has.
+    fn is_beyond_hope(&self, shard: &Shard) -> bool {
+        let is_long_ago = |at: ClusterTime| self.now.since(at) >= SALVAGE;
+        let mut left = shard.replicas.iter().filter_map(|id| self.state.node(*id));
+        shard.lost_at.is_some_and(is_long_ago) && left.all(|it| it.alive && is_long_ago(it.since))
+    }
+
+    /// A shard for a node that has none, with others that have none, or one that is not full.
+    fn found(&self) -> Option<ShardCommand> {
+        let without = self.able.iter().copied().filter(|it| self.is_settled && self.company(*it) == 0);
+        let mut replicas = self.pick(without.min_by_key(|it| Reverse(self.waiting_beside(*it)))?)?;
+        replicas.sort_unstable();
+        let users = replicas.iter().copied().filter(|it| self.company(*it) < self.size).collect();
+        Some(ShardCommand::Found { replicas, users })
+    }
+
+    /// Nodes for a shard of this one: from other zones first, then those that need one most and keep fewest.
+    fn pick(&self, first: NodeId) -> Option<Vec<NodeId>> {
+        let mut chosen = vec![first];
+        while chosen.len() < self.size {
+            let region = |id: &NodeId| self.state.node(*id).map(|it| &it.region);
+            let rank = |id: &NodeId| {
+                let keeps =
+                    self.state.shards().iter().filter(|(_, it)| !it.is_closing && it.replicas.contains(id));
+                let in_region = chosen.iter().filter(|it| region(it) == region(id)).count();
+                (
+                    self.neighbours(*id, &chosen),
+                    self.company(*id),
+                    in_region,
+                    keeps.count(),
+                    Reverse(self.waiting_beside(*id)),
+                )
+            };
+            chosen.push(self.able.iter().copied().filter(|it| !chosen.contains(it)).min_by_key(rank)?);
+        }
+        (self.size > 0).then_some(chosen)
+    }
+
+    /// How many nodes put their new calls into a shard.
+    fn users(&self, id: ShardId) -> usize {
+        let shards = self.state.shards();
+        shards
+            .get(id)
+            .map_or(0, |it| it.users.iter().filter(|user| shards.used_by(**user) == Some(id)).count())
+    }
+
+    /// The same of a node's shard.
+    fn company(&self, node: NodeId) -> usize {
+        self.state.shards().used_by(node).map_or(0, |id| self.users(id))
+    }
+
+    /// How many nodes of its zone have no shard.
+    fn waiting_beside(&self, node: NodeId) -> usize {
+        self.able.iter().filter(|it| self.neighbours(node, &[**it]) > 0 && self.company(**it) == 0).count()
+    }
+
+    fn neighbours(&self, of: NodeId, among: &[NodeId]) -> usize {
+        let zone = |id: NodeId| self.state.node(id).map(zone);
+        among.iter().filter(|it| self.has_zones && zone(**it) == zone(of)).count()
+    }
+
+    fn crowding(&self, replicas: &[NodeId]) -> usize {
+        replicas.iter().map(|it| self.neighbours(*it, replicas)).sum()
+    }
+}
+
+fn zone(node: &Node) -> (Option<&Name>, Option<&Name>) {
+    (node.region.as_ref(), node.seat.zone.as_ref())
+}
+
+/// For so long after a node has come no shard is founded.
+const SETTLED: Duration = Duration::from_secs(1);
+/// After so long a shard waits no more for a node of its own. Most restarts take less.
+const GONE: Duration = Duration::from_secs(10);
+/// So long it may take to fetch the calls of a lost shard.
+const SALVAGE: Duration = Duration::from_secs(10);

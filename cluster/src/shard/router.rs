@@ -1,0 +1,258 @@
+//! Which group a call's commands go to. A call hears one outcome for each, in their order, whichever group decides and however
+//! often it is asked. It may go from a shard to the main group, and never back.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use call::{Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId};
+use machine::museum::planted;
+
+use super::member::Member;
+use super::{MainGroup, ShardCommand, ShardId, Whole};
+use crate::command::{Command, Outcome};
+use crate::proposer::Urgency;
+use crate::raft::Leader;
+use crate::state::{State, first_tokens, may_admit};
+
+/// A call, as one holder of its home carries it.
+pub(super) type Key = (HomeId, Epoch, CallId);
+
+/// The ways of this node's calls.
+pub(super) struct Router {
+    main: Arc<MainGroup>,
+    /// The shards in which this node takes part.
+    pub(super) members: BTreeMap<ShardId, Arc<Member>>,
+    /// Of calls that a shard keeps, and of others while something of them is under way.
+    ways: BTreeMap<Key, Way>,
+    /// Calls that wait for what was recalled.
+    deferred: BTreeSet<Key>,
+}
+
+#[derive(Default)]
+struct Way {
+    group: ShardId,
+    /// Commands without an outcome yet.
+    sent: usize,
+    /// Whether the last of them may have to be proposed again, so that nothing may follow it.
+    is_blocked: bool,
+    /// Whether it ends while its slots are sought after.
+    is_pressing: bool,
+    /// Whether commands went to the main group that its shard may have applied, too.
+    is_rescued: bool,
+    waiting: VecDeque<(CallCommand, Urgency)>,
+}
+
+impl Router {
+    pub(super) fn new(main: Arc<MainGroup>) -> Router {
+        Router { main, members: BTreeMap::new(), ways: BTreeMap::new(), deferred: BTreeSet::new() }
+    }
+
+    /// Proposes a command, or keeps it until that can be done.
+    pub(super) fn propose(&mut self, key: Key, command: CallCommand, urgency: Urgency) {
+        let chosen = if let CallCommand::Admit(admit) = &command { self.choose(key, admit) } else { None };
+        let way = self
+            .ways
+            .entry(key)
+            .or_insert_with(|| Way { group: chosen.unwrap_or_default(), ..Way::default() });
+        if way.is_blocked {
+            way.waiting.push_back((command, urgency));
+        } else {
+            self.send(key, command, urgency);
+        }
+    }
+
+    /// The shard for this node's new calls, if it can be expected to answer.
+    pub(super) fn own(&self, state: &State) -> Option<&Arc<Member>> {
+        let member = self.members.get(&state.shards().used_by(self.main.config.node)?)?;
+        let is_led = state.shards().get(member.id)?.has_majority(state)
+            && member.outbox.group.leader().0 != Leader::Unknown;
+        (is_led && !member.is_stalled()).then_some(member)
+    }
+
+    fn choose(&self, (home, epoch, _): Key, admit: &Admit) -> Option<ShardId> {
+        let tokens = first_tokens(admit);
+        let member = self.main.replica.read(|state| {
+            // A shard is fenced only for the homes that its users lose after it was founded.
+            let holds = state.holds(self.main.config.node, home, epoch);
+            self.own(state).filter(|it| holds && may_admit(state, it.id, admit, &tokens))
+        })?;
+        let has_tokens = || member.read(|it| tokens.iter().all(|(of, needed)| it.tokens(of) >= *needed));
+        // Without tokens the shard gives the nonce back, which is quicker than to recall it.
+        (admit.proof.is_some() || has_tokens()).then_some(member.id)
+    }
+
+    fn send(&mut self, key: Key, command: CallCommand, urgency: Urgency) {
+        let Some(way) = self.ways.get_mut(&key) else { return };
+        if let Some(member) = self.members.get(&way.group).filter(|it| way.sent == 0 && it.is_stalled())
+            && !planted("stalled-shard-awaited")
+        {
+            fetch(&self.main, member, [(&key, &mut *way)]);
+        }
+        way.sent += 1;
+        way.is_blocked =
+            !matches!(&command, CallCommand::Change(change) if !matches!(change, Change::Attempt(_)));
+        way.is_pressing |= is_end(&command) && urgency == Urgency::Urgent;
+        let member = self.members.get(&way.group);
+        if member.is_none() && way.is_blocked {
+            // The main group decides by all that this node knows.
+            self.carry_all();
+        }
+        member
+            .map_or(&self.main.proposer, |it| &it.outbox.proposer)
+            .propose(key.0, key.1, key.2, command, urgency);
+    }
+
+    /// Sends what waits, as far as it can be sent.
+    fn resume(&mut self, key: Key) {
+        while let Some(way) = self.ways.get_mut(&key).filter(|way| !way.is_blocked) {
+            match way.waiting.pop_front() {
+                Some((command, urgency)) => self.send(key, command, urgency),
+                None if way.sent == 0 && way.group == ShardId::MAIN => drop(self.ways.remove(&key)),
+                None => return,
+            }
+        }
+    }
+
+    /// A group has applied a command. Gives what its call is to hear, if anything.
+    pub(super) fn applied(
+        &mut self,
+        by: ShardId,
+        key: Key,
+        command: &CallCommand,
+        outcome: Outcome,
+    ) -> Option<call::Outcome> {
+        let way = self.ways.get_mut(&key).filter(|way| way.group == by && way.sent > 0)?;
+        way.sent -= 1;
+        way.is_blocked &= way.sent > 0;
+        let member = self.members.get(&by);
+        let Outcome::Call(mut outcome) = outcome else {
+            way.waiting.push_front((command.clone(), Urgency::Urgent));
+            if let Some(member) = member {
+                fetch(&self.main, member, [(&key, way)]);
+                self.resume(key);
+            } else {
+                way.is_blocked = true;
+                self.deferred.insert(key);
+            }
+            return None;
+        };
+        let is_stale = outcome == call::Outcome::Stale;
+        if let Some(member) = member.filter(|_| way.sent == 0 && (is_stale || is_end(command))) {
+            way.group = ShardId::MAIN;
+            if way.is_pressing {
+                member.carry_all();
+            }
+        }
+        let holds =
+            |state: &State| state.holds(self.main.config.node, key.0, key.1) && state.call(key.2).is_none();
+        if is_stale && way.is_rescued && self.main.replica.read(holds) {
+            // Its shard had applied its end, and the main group heard of that first.
+            outcome = call::Outcome::Done;
+        }
+        self.resume(key);
+        Some(outcome)
+    }
+
+    /// Nobody knows what a group made of a command. Gives whether its call has to go on from its record.
+    pub(super) fn lost(&mut self, by: ShardId, key: Key) -> bool {
+        let Some(way) = self.ways.get_mut(&key).filter(|way| way.group == by && way.sent > 0) else {
+            return false;
+        };
+        way.sent -= 1;
+        way.is_blocked &= way.sent > 0;
+        way.waiting.clear();
+        if self.members.get(&by).is_some_and(|it| it.read(|state| state.call(key.2).is_none())) {
+            *way = Way::default();
+        }
+        self.resume(key);
+        true
+    }
+
+    /// Asks again for the calls that wait for what was recalled.
+    pub(super) fn retry(&mut self) {
+        for key in std::mem::take(&mut self.deferred) {
+            self.ways.entry(key).and_modify(|way| way.is_blocked = false);
+            self.resume(key);
+        }
+    }
+
+    /// A shard does not answer: the calls that wait for it go to the main group as this node knows them, with what they had
+    /// proposed. Nobody else proposes for them, so nothing is missing.
+    pub(super) fn rescue(&mut self, member: &Member) {
+        let mut stuck: BTreeMap<Key, Vec<CallCommand>> = BTreeMap::new();
+        for command in member.outbox.proposer.pending() {
+            if let Command::Call { call, home, epoch, command } = command {
+                stuck.entry((home, epoch, call)).or_default().push(command);
+            }
+        }
+        for (key, commands) in stuck {
+            let Some(way) = self.ways.get_mut(&key).filter(|way| way.group == member.id) else { continue };
+            if matches!(commands.first(), Some(CallCommand::Admit(_))) {
+                self.main.tell(ShardCommand::Withdraw(member.id, key.2));
+            }
+            (way.sent, way.is_blocked, way.is_rescued) = (0, false, commands.iter().any(is_end));
+            commands.into_iter().rev().for_each(|it| way.waiting.push_front((it, Urgency::Urgent)));
+            fetch(&self.main, member, [(&key, way)]);
+            self.resume(key);
+        }
+    }
+
+    /// Whether a call waits for a shard.
+    pub(super) fn waits_for(&self, shard: ShardId) -> bool {
+        self.ways.values().any(|way| way.group == shard && way.sent > 0)
+    }
+
+    /// Takes so many calls at most from a shard to the main group, of one home or of any. Gives how many.
+    pub(super) fn fetch_some(&mut self, member: &Member, home: Option<HomeId>, most: usize) -> usize {
+        let is_meant = |key: &Key, way: &mut Way| {
+            way.group == member.id && way.sent == 0 && home.is_none_or(|it| it == key.0)
+        };
+        let mut resting: Vec<_> = self.ways.extract_if(.., is_meant).take(most).collect();
+        fetch(&self.main, member, resting.iter_mut().map(|(key, way)| (&*key, way)));
+        resting.len()
+    }
+
+    /// Forgets what shards keep of homes that this node has lost. A late outcome would reach the successor of a call, should
+    /// the home come back.
+    pub(super) fn forget_lost_homes(&mut self) {
+        let held = self.main.replica.read(|state| state.held(self.main.config.node));
+        let is_held = |key: &Key| held.iter().any(|it| (it.home, it.epoch) == (key.0, key.1));
+        self.ways.retain(|key, way| way.group == ShardId::MAIN || is_held(key));
+    }
+
+    /// Whether a shard's record is the one from which this node carries a call.
+    pub(super) fn is_current(&self, state: &State, record: &CallRecord) -> bool {
+        let way = self.ways.get(&(record.home, record.epoch, record.id));
+        state.holds(self.main.config.node, record.home, record.epoch)
+            && (way.is_some_and(|way| way.group != ShardId::MAIN) || state.outline(record.id).is_some())
+    }
+
+    /// The calls of which something is under way.
+    pub(super) fn busy(&self) -> impl Iterator<Item = Key> {
+        self.ways.iter().filter(|(_, way)| way.sent > 0 || way.is_blocked).map(|(key, _)| *key)
+    }
+
+    /// Sends the main group all news of this node's shards.
+    pub(super) fn carry_all(&self) {
+        self.members.values().for_each(|it| it.carry_all());
+    }
+}
+
+/// Calls are the main group's from now on. It gets their records, after the news that there are such calls.
+fn fetch<'a>(main: &MainGroup, from: &Member, calls: impl IntoIterator<Item = (&'a Key, &'a mut Way)>) {
+    let mut records = Vec::new();
+    for (key, way) in calls {
+        way.group = ShardId::MAIN;
+        records.extend(from.read(|state| state.call(key.2).cloned()).map(Whole));
+    }
+    if !records.is_empty() {
+        if !planted("fetched-before-the-news") {
+            from.carry_all();
+        }
+        main.tell(ShardCommand::Fetch(records));
+    }
+}
+
+fn is_end(command: &CallCommand) -> bool {
+    matches!(command, CallCommand::Change(Change::End(_)))
+}

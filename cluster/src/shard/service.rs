@@ -1,0 +1,278 @@
+//! A node's calls in whichever group keeps them, and the shards in which it takes part.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use call::{CallCommand, CallId, CallRecord, Epoch, HomeId, Incarnation, NodeId};
+use env::Task;
+use machine::Instant;
+use machine::museum::planted;
+
+use super::mail::PARCEL_MAX;
+use super::member::{Member, lock};
+use super::router::Router;
+use super::upkeep::Upkeep;
+use super::{Audience, ShardCommand, ShardId, ShardState, files, next_step};
+use crate::cluster::{Config, Seams};
+use crate::command::Command;
+use crate::proposer::{Backlog, Proposer, Urgency};
+use crate::raft::{Group, Leader};
+use crate::replica::Replica;
+use crate::state::{State, is_recalling};
+
+/// The main group on this node, as its shards need it.
+pub(crate) struct MainGroup {
+    pub(crate) config: Config,
+    pub(crate) seams: Seams,
+    pub(crate) group: Group,
+    pub(crate) replica: Arc<Replica>,
+    pub(crate) proposer: Proposer,
+    pub(crate) audience: Audience,
+}
+
+impl MainGroup {
+    pub(super) fn tell(&self, command: ShardCommand) {
+        self.proposer.tell(Command::Shard(Box::new(command)), Urgency::Urgent);
+    }
+
+    pub(super) fn now(&self) -> Instant {
+        self.seams.clock.now()
+    }
+
+    /// Waits for something, but no longer than this.
+    pub(super) async fn at_most(&self, limit: Duration, task: impl Future) {
+        futures::future::select(std::pin::pin!(task), self.seams.spawn.sleep_until(self.now() + limit)).await;
+    }
+
+    async fn wait_while(&self, mut is_so: impl FnMut() -> bool) {
+        while is_so() {
+            self.seams.spawn.sleep_until(self.now() + POLL).await;
+        }
+    }
+
+    /// The shards that name this node, each with its nodes.
+    fn named(&self) -> Vec<(ShardId, Vec<NodeId>)> {
+        self.replica.read(|state| {
+            let named = state.shards().iter().filter(|(_, it)| it.replicas.contains(&self.config.node));
+            named.map(|(id, it)| (id, it.replicas.clone())).collect()
+        })
+    }
+}
+
+/// Where a node's calls are recorded.
+pub struct Shards {
+    main: Arc<MainGroup>,
+    router: Arc<Mutex<Router>>,
+    /// Those that were read from disk before the node booted.
+    opened: Mutex<BTreeMap<ShardId, (Member, Vec<NodeId>)>>,
+    upkeep: Mutex<BTreeMap<ShardId, Box<dyn Task>>>,
+}
+
+impl Shards {
+    /// Reads the shards that the disk holds. That takes its time, so it is done before anybody counts on this node.
+    pub(crate) async fn open(main: MainGroup) -> Arc<Shards> {
+        let (main, mut opened) = (Arc::new(main), BTreeMap::new());
+        for (id, replicas) in main.named() {
+            // One that fails is tried again.
+            if let Ok(member) = Member::open(main.clone(), id, &replicas).await {
+                opened.insert(id, (member, replicas));
+            }
+        }
+        let router = Arc::new(Mutex::new(Router::new(main.clone())));
+        if main.config.shard_size > 0 {
+            main.audience.attach(&router);
+        }
+        Arc::new(Shards { main, router, opened: Mutex::new(opened), upkeep: Mutex::default() })
+    }
+
+    /// Takes part in the shards that name this node, and, while it leads the main group, decides which there are.
+    pub(crate) async fn run(self: Arc<Self>, life: Incarnation) {
+        let (main, mut has_wished) = (&self.main, false);
+        let (node, size) = (main.config.node, main.config.shard_size);
+        for (id, (member, replicas)) in std::mem::take(&mut *lock(&self.opened)) {
+            self.keep(id, replicas, life, Some(member));
+        }
+        if main.replica.read(|state| *state.shards() != crate::state::Shards::default()) {
+            let is_gone = |id| main.replica.read(|state| state.shards().get(id).is_none());
+            files::sweep(&*main.seams.disk, |id| is_gone(id) && !lock(&self.upkeep).contains_key(&id));
+        }
+        loop {
+            let woken = main.audience.woken();
+            let (may_wish, is_idle) = main.replica.read(|state| {
+                let wishes = &state.shards().wishes;
+                let may_wish = state.knows_shards() && (size > 0 || wishes.contains_key(&node));
+                (may_wish, size == 0 && wishes.is_empty() && state.shards().is_empty())
+            });
+            if is_idle {
+                woken.await;
+                continue;
+            }
+            if may_wish && !std::mem::replace(&mut has_wished, true) {
+                main.tell(ShardCommand::Wish(size));
+            }
+            main.named().into_iter().for_each(|(id, replicas)| self.keep(id, replicas, life, None));
+            lock(&self.router).retry();
+            let (leads, now) = (main.group.leader().0 == Leader::Me, main.replica.time());
+            if leads && let Some(step) = main.replica.read(|state| next_step(state, now)) {
+                if !matches!(step, ShardCommand::Recall(_)) {
+                    tracing::info!(?step, "the shards change");
+                }
+                main.proposer.ask(Command::Shard(Box::new(step))).await;
+            }
+            main.at_most(main.now().next_beat(PLAN_EVERY).since(main.now()), woken).await;
+        }
+    }
+
+    fn keep(&self, id: ShardId, replicas: Vec<NodeId>, life: Incarnation, opened: Option<Member>) {
+        lock(&self.upkeep).entry(id).or_insert_with(|| {
+            let upkeep = Upkeep { main: self.main.clone(), router: self.router.clone(), id, replicas };
+            self.main
+                .seams
+                .spawn
+                .spawn("shard", Box::pin(self.main.group.clone().vital("shard", upkeep.run(life, opened))))
+        });
+    }
+
+    /// Takes part in none any more.
+    pub(crate) async fn stop(&self) {
+        lock(&self.upkeep).values().for_each(|task| task.abort());
+        let opened =
+            std::mem::take(&mut *lock(&self.opened)).into_values().map(|(member, _)| Arc::new(member));
+        let all: Vec<_> = self.members().into_iter().chain(opened).collect();
+        futures::future::join_all(all.iter().map(|it| it.stop())).await;
+    }
+
+    pub(crate) fn members(&self) -> Vec<Arc<Member>> {
+        lock(&self.router).members.values().cloned().collect()
+    }
+
+    /// A frame has come for a shard. One that this node has not opened yet is asked again.
+    pub(crate) fn receive(&self, shard: ShardId, from: NodeId, bytes: Vec<u8>) {
+        if let Some(member) = lock(&self.router).members.get(&shard) {
+            member.receive(from, bytes);
+        }
+    }
+
+    /// Why this node can't go on, if a shard is the reason.
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.members().iter().find_map(|it| Some(format!("shard {}: {}", it.id, it.failure()?)))
+    }
+
+    /// Sends the main group all news of this node's shards.
+    pub(crate) fn carry_all(&self) {
+        lock(&self.router).carry_all();
+    }
+
+    /// Waits until the shards that answer have given back what was recalled.
+    pub(crate) async fn recalled(&self) {
+        let replica = &self.main.replica;
+        self.main.wait_while(|| replica.read(|state| is_recalling(state, replica.time()))).await;
+    }
+
+    fn is_used(&self) -> bool {
+        self.main.config.shard_size > 0
+    }
+
+    /// Proposes a call's command. Its outcome comes through [`crate::Applied`], in the order of the call's proposals.
+    pub fn propose(&self, home: HomeId, epoch: Epoch, call: CallId, command: CallCommand, urgency: Urgency) {
+        if self.is_used() {
+            lock(&self.router).propose((home, epoch, call), command, urgency);
+        } else {
+            self.main.proposer.propose(home, epoch, call, command, urgency);
+        }
+    }
+
+    /// How much waits to be committed in groups that answer.
+    pub fn backlog(&self) -> Backlog {
+        let mut backlog = self.main.proposer.backlog();
+        if self.is_used() {
+            let router = lock(&self.router);
+            let answering = router.members.values().filter(|it| !it.is_stalled());
+            backlog.commands += answering.map(|it| it.outbox.proposer.backlog().commands).sum::<usize>();
+        }
+        backlog
+    }
+
+    /// Waits until everything that was proposed before is applied. False if this process was fenced off.
+    pub async fn barrier(&self) -> bool {
+        let mut before: BTreeSet<_> = lock(&self.router).busy().collect();
+        let is_busy = || {
+            before = lock(&self.router).busy().filter(|it| before.contains(it)).collect();
+            !before.is_empty() && !self.main.proposer.is_fenced()
+        };
+        self.main.wait_while(is_busy).await;
+        self.carry_all();
+        self.main.proposer.ask(Command::Tick).await.is_some()
+    }
+
+    /// Takes the calls of a home to the main group while they go on, so that its next holder need not wait for them.
+    pub async fn gather(&self, home: HomeId) {
+        for member in self.members() {
+            while lock(&self.router).fetch_some(&member, Some(home), PARCEL_MAX) == PARCEL_MAX {
+                self.main.proposer.ask(Command::Tick).await;
+            }
+        }
+    }
+
+    /// Whether a home should not be opened yet, since calls of it are on their way from a shard. One without a majority is not
+    /// waited for long: its calls follow when it has one again.
+    pub fn awaits(&self, home: HomeId) -> bool {
+        let since = self.main.replica.read(|state| state.shards().claimed_at(home));
+        since.is_some_and(|at| self.main.replica.time().since(at) < self.main.config.detect * CLAIM_PATIENCE)
+            && !planted("home-opened-early")
+    }
+
+    /// Waits until that is so no more.
+    pub async fn handed_over(&self, home: HomeId) {
+        self.main.wait_while(|| self.awaits(home)).await;
+    }
+
+    /// The salt of a nonce. The first use of one for a call is lent to this node's shard.
+    pub fn salt(&self, drawn: u64, is_for_a_call: bool) -> u64 {
+        let router = lock(&self.router);
+        self.main.replica.read(|state| match router.own(state).filter(|_| is_for_a_call) {
+            Some(own) => own.id.salt(drawn),
+            None if state.shards().is_empty() => drawn,
+            None => ShardId::MAIN.salt(drawn),
+        })
+    }
+
+    /// The record of a call that the main group keeps, or that this node carries.
+    pub fn record(&self, call: CallId) -> Option<Arc<CallRecord>> {
+        let whole = |state: &State| state.call(call).cloned();
+        if !self.is_used() {
+            return self.main.replica.read(whole);
+        }
+        let router = lock(&self.router);
+        let kept = router.members.values().find_map(|it| it.read(|state| state.call(call).cloned()));
+        self.main.replica.read(|state| whole(state).or(kept.filter(|it| router.is_current(state, it))))
+    }
+
+    /// The same for all calls of a home.
+    pub fn records(&self, home: HomeId) -> Vec<Arc<CallRecord>> {
+        let (router, mut records) = (lock(&self.router), Vec::new());
+        for member in router.members.values() {
+            member.read(|state| records.extend(state.calls().filter(|it| it.home == home).cloned()));
+        }
+        self.main.replica.read(|state| {
+            records.retain(|it| router.is_current(state, it));
+            records.extend(
+                state.calls().filter(|it| it.home == home).take(state.census().of_home(home)).cloned(),
+            );
+        });
+        records
+    }
+
+    /// Looks at this node's copy of each of its shards, with the index of its last batch and how far its log is on disk.
+    pub fn read(&self, mut look: impl FnMut(ShardId, (u64, u64), &ShardState)) {
+        for member in self.members() {
+            member.read(|state| look(member.id, (member.applied(), member.log.durable()), state));
+        }
+    }
+}
+
+const POLL: Duration = Duration::from_millis(5);
+const PLAN_EVERY: Duration = Duration::from_millis(200);
+/// For so many times `cluster.detect` a home waits for its calls.
+const CLAIM_PATIENCE: u32 = 6;

@@ -1,0 +1,239 @@
+//! What the nodes of a shard agree on: the calls that it keeps, and what it has borrowed to let more in. It knows no resources
+//! and refuses nobody: what it can't grant, the main group decides.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use call::{
+    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId, Incarnation, NodeId, Phase,
+};
+use imbl::{OrdMap, OrdSet};
+use machine::ClusterTime;
+use machine::museum::planted;
+use serde::{Deserialize, Serialize};
+use trunk::Scope;
+
+use super::{Admitted, News, Nonce, Order, Parcel, Post, ShardId, Whole};
+use crate::command::{Batch, Command, Outcome, Stamped, Verdict};
+use crate::sections;
+use crate::state::{NonceUses, SnapshotError};
+
+/// The same on every node of a shard at the same index of its log.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ShardState {
+    time: ClusterTime,
+    /// The newest life of each node, and its last batch.
+    streams: BTreeMap<NodeId, (Incarnation, u64)>,
+    /// How many calls it may let in of each trunk and gateway.
+    tokens: BTreeMap<Scope, u32>,
+    /// Its nonces that were used, or given back.
+    spent: NonceUses,
+    /// Before which epoch it takes nothing of a home.
+    fences: BTreeMap<HomeId, Epoch>,
+    pub(super) post: Post<News>,
+    /// Somebody waits for the news up to this number.
+    pub(super) awaited: u64,
+    /// A snapshot has each in a section of its own.
+    #[serde(skip)]
+    calls: OrdMap<CallId, Arc<CallRecord>>,
+    /// What makes an INVITE that of one of them.
+    #[serde(skip)]
+    dialogs: OrdSet<u128>,
+}
+
+/// A part of a snapshot.
+#[derive(Serialize, Deserialize)]
+enum Section {
+    Head(Vec<u8>, Box<ShardState>),
+    Call(Whole),
+    News(News),
+    End,
+}
+
+impl ShardState {
+    /// A call that it keeps.
+    pub fn call(&self, id: CallId) -> Option<&Arc<CallRecord>> {
+        self.calls.get(&id)
+    }
+
+    /// All of them.
+    pub fn calls(&self) -> impl ExactSizeIterator<Item = &Arc<CallRecord>> {
+        self.calls.values()
+    }
+
+    /// How many calls of a trunk or gateway it may let in.
+    pub fn tokens(&self, scope: &Scope) -> u32 {
+        self.tokens.get(scope).copied().unwrap_or(0)
+    }
+
+    /// What it has to tell a main group that has read so many letters.
+    pub fn news(&self, after: u64) -> Parcel<News> {
+        self.post.parcel(after)
+    }
+
+    /// Whether a batch was applied.
+    pub(super) fn has_applied(&self, batch: &Batch) -> bool {
+        self.streams.get(&batch.node).is_some_and(|last| *last >= (batch.incarnation, batch.seq))
+    }
+
+    /// Applies a batch. What was known last of calls that it ends is added to `ended`.
+    pub fn apply(&mut self, stamped: &Stamped, ended: &mut Vec<Arc<CallRecord>>) -> Verdict {
+        let batch = &stamped.batch;
+        self.time = self.time.max(stamped.time);
+        self.spent.forget(self.time);
+        // A node has one batch under way at a time, so none is ever missing.
+        if self.has_applied(batch) && !planted("shard-applies-twice") {
+            return Verdict::Repeated;
+        }
+        self.streams.insert(batch.node, (batch.incarnation, batch.seq));
+        let outcome = |command: &Command| match command {
+            Command::Call { home, epoch, .. } if self.fences.get(home).is_some_and(|fence| epoch < fence) => {
+                Outcome::Call(call::Outcome::Stale)
+            }
+            Command::Call { call, home, epoch, command: CallCommand::Admit(admit) } => {
+                self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit)
+            }
+            Command::Call { call, command: CallCommand::Change(change), .. } => {
+                self.change(batch.node, *call, change, ended)
+            }
+            Command::Orders(parcel) => {
+                self.post.open(parcel).iter().for_each(|order| self.obey(order));
+                Outcome::Done
+            }
+            Command::Tick => Outcome::Done,
+            _ => Outcome::Elsewhere,
+        };
+        Verdict::Applied(batch.commands.iter().map(outcome).collect())
+    }
+
+    fn admit(&mut self, shard: ShardId, id: CallId, home: (HomeId, Epoch), admit: &Arc<Admit>) -> Outcome {
+        let nonce = admit.proof.as_ref().map(Nonce::of);
+        let Some(admitted) = Admitted::new(shard, id, home, admit) else { return Outcome::Elsewhere };
+        if nonce.is_some_and(|it| !shard.is_named_by(it.1) || !self.spent.take(&it.any_use(), self.time)) {
+            return Outcome::Elsewhere;
+        }
+        let tokens = admitted.tokens();
+        let is_short = tokens.iter().any(|(scope, needed)| self.tokens(scope) < *needed);
+        if is_short || self.dialogs.contains(&admit.key.dialog) {
+            nonce.into_iter().for_each(|nonce| self.post.write(News::ReturnedNonce(nonce)));
+            return Outcome::Elsewhere;
+        }
+        for (scope, needed) in tokens.into_iter().filter(|_| !planted("token-spent-twice")) {
+            self.tokens.entry(scope).and_modify(|left| *left -= needed);
+        }
+        self.keep(Arc::new(CallRecord::admitted(id, home.0, home.1, admit.clone(), 0, self.time)));
+        self.post.write(News::Admitted(admitted));
+        Outcome::Call(call::Outcome::Target(0))
+    }
+
+    fn change(
+        &mut self,
+        by: NodeId,
+        id: CallId,
+        change: &Change,
+        ended: &mut Vec<Arc<CallRecord>>,
+    ) -> Outcome {
+        let Some(record) = self.calls.get_mut(&id) else { return Outcome::Call(call::Outcome::Stale) };
+        match change {
+            Change::Attempt(attempt)
+                if takes_nothing_new(record, attempt) || planted("shard-changes-slots") =>
+            {
+                Arc::make_mut(record).apply(change, Some(attempt.from_target), self.time);
+                return Outcome::Call(call::Outcome::Target(attempt.from_target));
+            }
+            Change::Attempt(_) => return Outcome::Elsewhere,
+            Change::End(end) => {
+                let refused = matches!(record.phase, Phase::Ringing { .. }).then_some(end.status);
+                self.post.write(News::Ended(Arc::new(Cdr::ended(record, end, None, (by, by))), refused));
+                ended.extend(self.forget(id));
+            }
+            _ => {
+                Arc::make_mut(record).apply(change, None, self.time);
+                if let (Change::Confirm(_), Phase::Answered { confirm, .. }) = (change, &record.phase) {
+                    self.post.write(News::Answered(id, confirm.answered_at, record.moments.answered));
+                }
+            }
+        }
+        Outcome::Call(call::Outcome::Done)
+    }
+
+    fn obey(&mut self, order: &Order) {
+        let answer = match order {
+            Order::Lend(scope, tokens) => return *self.tokens.entry(scope.clone()).or_default() += tokens,
+            Order::Forget(call) => return drop(self.forget(*call)),
+            Order::Recall(scope) => {
+                if !planted("returned-tokens-kept") {
+                    self.tokens.remove(scope);
+                }
+                News::Returned(scope.clone())
+            }
+            Order::RecallNonce(nonce) => {
+                self.spent.take(&nonce.any_use(), self.time);
+                News::ReturnedNonce(*nonce)
+            }
+            Order::Fence(home, epoch) => {
+                if !planted("shard-unfenced") {
+                    self.fences.insert(*home, *epoch);
+                }
+                let orphans = self.calls.values().filter(|it| it.home == *home && it.epoch < *epoch);
+                for record in orphans.cloned().collect::<Vec<_>>() {
+                    self.forget(record.id);
+                    self.post.write(News::HandedOver(Whole(record)));
+                }
+                News::Cleared(*home, *epoch)
+            }
+        };
+        self.post.write(answer);
+        self.awaited = self.post.written();
+    }
+
+    fn keep(&mut self, record: Arc<CallRecord>) {
+        self.dialogs.insert(record.admit.key.dialog);
+        self.calls.insert(record.id, record);
+    }
+
+    fn forget(&mut self, id: CallId) -> Option<Arc<CallRecord>> {
+        let record = self.calls.remove(&id)?;
+        self.dialogs.remove(&record.admit.key.dialog);
+        Some(record)
+    }
+
+    /// The chunks of a snapshot, made one by one as they are asked for.
+    pub fn into_snapshot(mut self, label: Vec<u8>) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
+        let calls = std::mem::take(&mut self.calls).into_iter().map(|(_, it)| Section::Call(Whole(it)));
+        let news = std::mem::take(&mut self.post.letters).into_iter().map(Section::News);
+        let head = std::iter::once(Section::Head(label, Box::new(self)));
+        sections::write(MAGIC, head.chain(calls).chain(news).chain([Section::End]))
+    }
+
+    /// Reads a snapshot and its label. Any bytes may be given.
+    ///
+    /// # Errors
+    /// The bytes are not a whole snapshot of a shard.
+    pub fn from_snapshot(bytes: &[u8]) -> Result<(Vec<u8>, ShardState), SnapshotError> {
+        let mut read: Option<(Vec<u8>, ShardState)> = None;
+        sections::read(MAGIC, bytes, |section, damaged| {
+            match (section, &mut read) {
+                (Section::Head(label, state), None) => read = Some((label, *state)),
+                (Section::Call(Whole(record)), Some((_, state))) => state.keep(record),
+                (Section::News(news), Some((_, state))) => state.post.write(news),
+                (Section::End, _) => return read.take().map(ControlFlow::Break).ok_or(damaged),
+                _ => return Err(damaged),
+            }
+            Ok(ControlFlow::Continue(()))
+        })
+    }
+}
+
+/// Whether an attempt leaves a call's outline as it is: another host of the same gateway, or the answer to a challenge.
+fn takes_nothing_new(record: &CallRecord, attempt: &Attempt) -> bool {
+    let admit = attempt.admit(&record.admit);
+    let Some(target) = admit.plan.targets.get(usize::from(attempt.from_target)) else { return false };
+    matches!(record.phase, Phase::Ringing { .. })
+        && record.attempts.last().is_some_and(|last| last.party == target.party)
+        && target.redirected.as_ref().is_none_or(|it| it.forwarded.is_none())
+        && call::slots_for(&admit.plan, attempt.from_target) == record.slots
+}
+
+const MAGIC: [u8; 8] = *b"BANYANSH";

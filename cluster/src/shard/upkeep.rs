@@ -1,0 +1,150 @@
+//! A node's work for one shard, from when the main group names it until the shard is gone.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use call::{Incarnation, NodeId};
+use machine::Instant;
+use machine::museum::planted;
+
+use super::courier::Courier;
+use super::elector::{Elector, Sight};
+use super::mail::PARCEL_MAX;
+use super::member::{Member, lock};
+use super::router::Router;
+use super::{MainGroup, ShardCommand, ShardId, Whole, files};
+use crate::command::Command;
+use crate::proposer::Urgency;
+use crate::raft::Leader;
+use crate::state::{LiveCall, Shard, State, is_orphan};
+
+/// Keeps a shard on this node.
+pub(super) struct Upkeep {
+    pub(super) main: Arc<MainGroup>,
+    pub(super) router: Arc<Mutex<Router>>,
+    pub(super) id: ShardId,
+    pub(super) replicas: Vec<NodeId>,
+}
+
+impl Upkeep {
+    /// Takes part until the shard is gone, and removes its files then.
+    pub(super) async fn run(self, life: Incarnation, opened: Option<Member>) {
+        let member = if opened.is_some() { opened } else { self.open().await };
+        if let Some(member) = member.map(Arc::new) {
+            member.begin(life);
+            lock(&self.router).members.insert(self.id, member.clone());
+            self.serve(&member).await;
+            {
+                let mut router = lock(&self.router);
+                router.rescue(&member);
+                router.fetch_some(&member, None, usize::MAX);
+                router.members.remove(&self.id);
+            }
+            member.stop().await;
+        }
+        files::sweep(&*self.main.seams.disk, |it| it == self.id);
+    }
+
+    fn look<R>(&self, look: impl FnOnce(&Shard) -> R) -> Option<R> {
+        self.main.replica.read(|state| state.shards().get(self.id).map(look))
+    }
+
+    /// Where its files can't be opened for long, the shard is closed: the others have its calls.
+    async fn open(&self) -> Option<Member> {
+        for tries in 0u64.. {
+            self.look(|_| ())?;
+            match Member::open(self.main.clone(), self.id, &self.replicas).await {
+                Ok(member) => return Some(member),
+                Err(error) if tries == OPEN_TRIES => {
+                    tracing::error!(shard = %self.id, %error, "this node can't keep a shard: another takes its place");
+                    self.main.tell(ShardCommand::Close(self.id));
+                }
+                Err(error) => tracing::debug!(shard = %self.id, %error, "a shard can't be opened yet"),
+            }
+            self.main.seams.spawn.sleep_until(self.main.now() + OPEN_AGAIN).await;
+        }
+        None
+    }
+
+    async fn serve(&self, member: &Member) {
+        let (main, config, group) = (&self.main, &self.main.config, &member.outbox.group);
+        let place = self.replicas.iter().take_while(|it| **it != config.node).count();
+        let (mut courier, mut elector) =
+            (Courier::default(), Elector::new(config.detect, place as u32, main.now()));
+        let (mut chores_due, mut snapshot_at, mut linked) = (Instant::ZERO, 0, 0);
+        // A leader says what is committed only when something is.
+        member.outbox.proposer.tell(Command::Tick, Urgency::Urgent);
+        while let Some((is_closing, is_lost)) = self.look(|it| (it.is_closing, it.lost_at.is_some())) {
+            let (woken, now) = (main.audience.woken(), main.now());
+            courier.round(now, main, member);
+            if member.is_stalled() && !planted("stalled-shard-awaited") {
+                let mut router = lock(&self.router);
+                if router.waits_for(self.id) {
+                    tracing::warn!(shard = %self.id, "a shard does not answer: the main group takes the calls that wait");
+                    router.rescue(member);
+                }
+            }
+            let (leader, term) = group.leader();
+            if elector.stands(now, term, self.sight(now, leader, member))
+                && !planted("shard-keeps-its-leader")
+            {
+                main.at_most(config.detect, group.succeed()).await;
+            }
+            if now >= chores_due {
+                chores_due = now.next_beat(CHORES);
+                member.log.retry();
+                let frames = main.seams.frames.as_ref();
+                let now_linked =
+                    self.replicas.iter().filter(|it| frames.is_some_and(|links| links.is_up(it.0))).count();
+                if now_linked > std::mem::replace(&mut linked, now_linked) {
+                    elector.hope();
+                }
+                if is_closing && main.proposer.backlog().oldest < CHORES {
+                    lock(&self.router).fetch_some(member, None, FETCHED_AT_ONCE);
+                    if is_lost {
+                        self.salvage(member);
+                    }
+                }
+                let written = member.log.syncs().sample().bytes;
+                if written - snapshot_at >= config.snapshot_every {
+                    snapshot_at = written;
+                    // If it has stopped, the node ends.
+                    main.at_most(config.detect, group.snapshot()).await;
+                }
+            }
+            main.at_most(now.next_beat(BEAT).since(main.now()), woken).await;
+        }
+    }
+
+    fn sight(&self, now: Instant, leader: Leader, member: &Member) -> Sight {
+        let is_alive = |node| self.main.replica.read(|state| state.node(node).is_some_and(|it| it.alive));
+        match (leader, member.outbox.proposer.backlog().oldest) {
+            (Leader::Unknown, _) => Sight::Missing,
+            (Leader::Other(node), _) if !is_alive(node) && is_alive(self.main.config.node) => Sight::Dead,
+            (Leader::Other(node), waited) if waited >= BEAT => {
+                Sight::Awaited { waited, silent: now.since(member.heard(node)) }
+            }
+            (Leader::Me | Leader::Other(_), _) => Sight::Well,
+        }
+    }
+
+    /// The shard will never hand over the calls of its nodes that are gone: this node brings them as it knows them.
+    fn salvage(&self, member: &Member) {
+        let live = self.main.replica.read(State::live);
+        let is_wanted = |call| matches!(live.get(call), Some(LiveCall::Outlined(it)) if self.main.replica.read(|state| is_orphan(state, it)));
+        let known: Vec<_> = member.read(|state| state.calls().cloned().collect());
+        let orphans: Vec<_> =
+            known.into_iter().filter(|it| is_wanted(it.id)).take(PARCEL_MAX).map(Whole).collect();
+        if !orphans.is_empty() {
+            self.main.tell(ShardCommand::Fetch(orphans));
+        }
+    }
+}
+
+/// The beat on which a node is woken anyhow.
+const BEAT: Duration = Duration::from_millis(20);
+const CHORES: Duration = Duration::from_millis(100);
+/// So many calls of a node leave a closing shard with each of them.
+const FETCHED_AT_ONCE: usize = 100;
+const OPEN_AGAIN: Duration = Duration::from_millis(500);
+const OPEN_TRIES: u64 = 10;

@@ -1,0 +1,237 @@
+//! Lending: room under limits, money and the first use of nonces go to shards while there is plenty, and come back when the
+//! main group needs them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use call::{Admit, CallId, Incarnation, NodeId};
+use machine::ClusterTime;
+use machine::museum::planted;
+use trunk::{Money, Name, Rated, Scope};
+
+use super::shards::Loan;
+use super::windows::Windows;
+use super::{Delta, State, slots};
+use crate::shard::{Nonce, Order, ShardId, tokens_for};
+
+/// The state, as a lender.
+pub(super) struct Escrow<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) deltas: &'a mut Vec<Delta>,
+}
+
+impl Escrow<'_> {
+    /// The main group has let in a call of a node: its shard gets what the next ones of that kind need.
+    pub(super) fn lend_for(&mut self, node: NodeId, admit: &Admit) {
+        let Some(shard) = self.state.shards.used_by(node) else { return };
+        let billed = billed(self.state, admit);
+        for scope in first_tokens(admit).keys() {
+            let price = billed.as_ref().filter(|(of, _)| of == scope).and_then(|(_, price)| *price);
+            self.lend(shard, scope, 1, price.unwrap_or_default());
+        }
+    }
+
+    /// Fills a loan up, of which so many tokens were needed just now. Half of all room stays with the main group.
+    pub(super) fn lend(&mut self, id: ShardId, scope: &Scope, needed: u32, price: Money) {
+        let (now, state) = (self.state.time, &mut *self.state);
+        let parts = state.shards.all.len() as u64 * 2;
+        let unlent = room(state, scope).saturating_sub(state.shards.lent(scope));
+        let free = trunk_of(scope).and_then(|it| state.balances.free_for(it, &state.resources));
+        let Some(shard) = state.shards.all.get_mut(&id).filter(|it| !it.is_closing) else { return };
+        let (has, paid) = match shard.loans.get_mut(scope) {
+            Some(loan) if loan.recalled_at.is_some() => return,
+            Some(loan) => {
+                loan.used_at = now;
+                (u64::from(loan.tokens), loan.price)
+            }
+            None => (0, Money(0)),
+        };
+        let price = Money(price.0.max(paid.0));
+        let afforded =
+            free.and_then(|free| (free.0.saturating_add(has * paid.0) / parts).checked_div(price.0));
+        let wanted =
+            u64::from(needed.saturating_mul(AHEAD).max(BLOCK_MIN)).min((u64::from(unlent) + has) / parts);
+        let block = wanted.max(has).min(afforded.unwrap_or(u64::MAX));
+        if block == 0 || block < has || (block < has * 2 && price == paid) {
+            return;
+        }
+        let loan = shard.loans.entry(scope.clone()).or_insert_with(|| {
+            state.shards.loans_made += 1;
+            let account = CallId::new(Incarnation(0), state.shards.loans_made);
+            Loan { tokens: 0, price, account, used_at: now, recalled_at: None }
+        });
+        (loan.tokens, loan.price) = (block as u32, price);
+        shard.post.write(Order::Lend(scope.clone(), (block - has) as u32));
+        self.spend(id, scope, 0);
+    }
+
+    /// So many tokens of a loan are gone. The money of the others is set aside.
+    pub(super) fn spend(&mut self, shard: ShardId, scope: &Scope, tokens: u32) {
+        let State { shards, balances, resources, .. } = &mut *self.state;
+        let Some(loan) = shards.all.get_mut(&shard).and_then(|it| it.loans.get_mut(scope)) else { return };
+        loan.tokens = loan.tokens.saturating_sub(tokens);
+        if loan.price.0 > 0 {
+            balances.hold(
+                loan.account,
+                scope.name(),
+                Money(loan.price.0 * u64::from(loan.tokens)),
+                resources,
+            );
+        }
+    }
+
+    /// A loan is over.
+    pub(super) fn end(&mut self, shard: ShardId, scope: &Scope) {
+        if !planted("lent-money-kept-aside") {
+            self.spend(shard, scope, u32::MAX);
+        }
+        self.state.shards.all.entry(shard).and_modify(|it| _ = it.loans.remove(scope));
+    }
+
+    /// Asks for a loan back, once. Gives whether it is still worth waiting for.
+    pub(super) fn recall(&mut self, shard: ShardId, scope: &Scope) -> bool {
+        let Some(shard) = self.state.shards.all.get_mut(&shard) else { return false };
+        let Some(loan) = shard.loans.get_mut(scope) else { return false };
+        if loan.recalled_at.is_none() {
+            shard.post.write(Order::Recall(scope.clone()));
+            self.deltas.push(Delta::Shards);
+        }
+        self.state.time.since(*loan.recalled_at.get_or_insert(self.state.time)) < PATIENCE
+    }
+
+    /// The same for all loans of a kind.
+    pub(super) fn recall_all(&mut self, is_meant: impl Fn(&State, ShardId, &Scope, &Loan) -> bool) -> bool {
+        let meant = loans(self.state).filter(|(id, scope, loan)| is_meant(self.state, *id, scope, loan));
+        let meant: Vec<_> = meant.map(|(id, scope, _)| (id, scope.clone())).collect();
+        meant.iter().filter(|(id, scope)| self.recall(*id, scope)).count() > 0
+    }
+
+    /// The resources are others: what a limit has no room for any more comes back.
+    pub(super) fn follow(&mut self) {
+        self.recall_all(|state, _, scope, _| {
+            state.shards.lent(scope) > room(state, scope) && !planted("loans-outlast-limits")
+        });
+    }
+
+    /// Recalls the loans that are in the way of a call that takes these tokens. Gives whether it should wait for them.
+    pub(super) fn make_room(&mut self, tokens: &BTreeMap<Scope, u32>) -> bool {
+        let mut waits = false;
+        for (scope, needed) in tokens {
+            let lent = self.state.shards.lent(scope);
+            if lent > 0 && room(self.state, scope) < lent + needed && !planted("lent-room-not-recalled") {
+                let shards: Vec<ShardId> = self.state.shards.all.keys().copied().collect();
+                shards.into_iter().for_each(|shard| waits |= self.recall(shard, scope));
+            }
+        }
+        waits
+    }
+
+    /// The same for the money of its first minute.
+    pub(super) fn free_money(&mut self, trunk: &Name, call: Rated<'_>) -> bool {
+        let State { balances, resources, .. } = &*self.state;
+        let price = balances.first_minute(trunk, call, resources).unwrap_or_default();
+        let tenant = |state: &State, trunk: &Name| state.resources.trunks.get(trunk)?.tenant.clone();
+        balances.free_for(trunk, resources).is_some_and(|free| free.0 < price.0)
+            && self.recall_all(|state, _, of, loan| {
+                loan.price.0 > 0 && tenant(state, of.name()) == tenant(state, trunk)
+            })
+    }
+
+    /// The same for its nonce.
+    pub(super) fn free_nonce(&mut self, proof: &auth::Use) -> bool {
+        let (nonce, now) = (Nonce::of(proof), self.state.time);
+        let Some(shard) = borrower(self.state, proof).and_then(|id| self.state.shards.all.get_mut(&id))
+        else {
+            return false;
+        };
+        let recalled_at = shard.nonces.entry(nonce).or_insert_with(|| {
+            shard.post.write(Order::RecallNonce(nonce));
+            self.deltas.push(Delta::Shards);
+            Some(now)
+        });
+        recalled_at.is_some_and(|at| now.since(at) < PATIENCE)
+    }
+}
+
+/// The shard that may have made the first use of a nonce, or make it yet, unheard of.
+pub(super) fn borrower(state: &State, proof: &auth::Use) -> Option<ShardId> {
+    let (id, shard) = state.shards.iter().find(|(id, _)| id.is_named_by(proof.salt))?;
+    (shard.nonces.get(&Nonce::of(proof)) != Some(&None) && !state.proofs.knows(proof)).then_some(id)
+}
+
+/// Whether a shard may let a call in, if it has the tokens: nothing about the call needs the main group.
+pub(crate) fn may_admit(state: &State, shard: ShardId, admit: &Admit, tokens: &BTreeMap<Scope, u32>) -> bool {
+    let (Some(loans), Some(target)) =
+        (state.shards.get(shard).map(|it| &it.loans), admit.plan.targets.first())
+    else {
+        return false;
+    };
+    let is_paid = |(scope, price): (Scope, Option<Money>)| {
+        price.is_some_and(|price| price.0 <= loans.get(&scope).map_or(0, |loan| loan.price.0))
+    };
+    !admit.emergency
+        && tokens.keys().filter_map(|it| loans.get(it)).all(|loan| loan.recalled_at.is_none())
+        && target.redirected.is_none()
+        && state.known(&admit.key).is_none()
+        && admit.proof.is_none_or(|it| borrower(state, &it) == Some(shard))
+        && billed(state, admit).is_none_or(is_paid)
+        && state.resources.handed_back(&admit.plan.called, &target.party, None, &admit.caller).is_none()
+}
+
+/// Loans whose lease has ended since no call needed them, and money of which its tenant is short.
+pub(crate) fn overdue(state: &State, now: ClusterTime) -> Vec<(Scope, ShardId)> {
+    let is_overdue = |scope: &Scope, loan: &Loan| {
+        let money = loan.price.0 * u64::from(loan.tokens);
+        let free = || state.balances.free_for(scope.name(), &state.resources);
+        (now.since(loan.used_at) >= LEASE && !planted("loans-for-ever"))
+            || (money > 0 && free().is_none_or(|free| free.0 < money))
+    };
+    let due = loans(state).filter(|(_, scope, loan)| loan.recalled_at.is_none() && is_overdue(scope, loan));
+    due.map(|(id, scope, _)| (scope.clone(), id)).collect()
+}
+
+/// Whether a shard is about to give a loan back.
+pub(crate) fn is_recalling(state: &State, now: ClusterTime) -> bool {
+    loans(state).any(|(.., loan)| loan.recalled_at.is_some_and(|at| now.since(at) < PATIENCE))
+}
+
+/// The tokens that a call takes at its first target.
+pub(crate) fn first_tokens(admit: &Admit) -> BTreeMap<Scope, u32> {
+    let trunks = admit.plan.windows.iter().chain(admit.billed_on().map(|(trunk, _)| trunk));
+    tokens_for(&call::slots_for(&admit.plan, 0), trunks)
+}
+
+fn loans(state: &State) -> impl Iterator<Item = (ShardId, &Scope, &Loan)> {
+    state.shards.iter().flat_map(|(id, shard)| shard.loans.iter().map(move |(scope, loan)| (id, scope, loan)))
+}
+
+/// The trunk that pays for a call, and what has to be set aside for it, if that is known.
+fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
+    let (trunk, _) = admit.billed_on()?;
+    let call = Rated { direction: admit.plan.direction, to: &admit.facts.to, lasted_ms: None };
+    Some((Scope::Trunk(trunk.clone()), state.balances.first_minute(trunk, call, &state.resources)))
+}
+
+/// For how many more calls all limits of a trunk or gateway have room, lent or not.
+fn room(state: &State, scope: &Scope) -> u32 {
+    let used = state.slots.used(scope) as u32;
+    let slots = slots::limit(&state.resources, scope).map_or(u32::MAX, |limit| limit.saturating_sub(used));
+    let Some(trunk) = trunk_of(scope).and_then(|name| state.resources.trunks.get(name)) else { return slots };
+    slots.min(state.windows.get(&trunk.name).unwrap_or(&Windows::default()).room(state.time, &trunk.limits))
+}
+
+const fn trunk_of(scope: &Scope) -> Option<&Name> {
+    match scope {
+        Scope::Trunk(name) => Some(name),
+        Scope::Gateway(_) => None,
+    }
+}
+
+/// A loan lasts for so many parcels of news like the last one.
+const AHEAD: u32 = 8;
+/// And has so many tokens at least, where there is room.
+const BLOCK_MIN: u32 = 32;
+/// After so long without a call a loan is recalled.
+const LEASE: Duration = Duration::from_secs(20);
+/// For so long calls wait for what was recalled. After that it counts as used, until the shard answers.
+const PATIENCE: Duration = Duration::from_secs(1);

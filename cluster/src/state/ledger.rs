@@ -1,0 +1,234 @@
+//! What the main group makes of commands about shards. A call of a shard counts while it has an outline here, and whatever is
+//! said of one that has none is passed over: so each call is in one group, and leaves one record.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use call::{CallId, CallRecord, Cdr, NodeId};
+use machine::museum::planted;
+use trunk::{Money, Rated, Scope};
+
+use super::escrow::Escrow;
+use super::shards::{Shard, Wish};
+use super::{Delta, LiveCall, State, digest};
+use crate::command::Batch;
+use crate::shard::{Admitted, News, Order, Outline, Parcel, ShardCommand, ShardId, Whole};
+
+/// The state, as it keeps account of shards.
+pub(super) struct Ledger<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) deltas: &'a mut Vec<Delta>,
+}
+
+impl Ledger<'_> {
+    /// Applies a command. One about a shard that is gone does nothing.
+    pub(super) fn apply(&mut self, batch: &Batch, command: &ShardCommand) {
+        let (shards, now) = (&mut self.state.shards, self.state.time);
+        let before = shards.all.len();
+        match command {
+            ShardCommand::Wish(0) => _ = shards.wishes.remove(&batch.node),
+            ShardCommand::Wish(size) => {
+                let since = shards.wishes.get(&batch.node).map_or(now, |it| it.since);
+                shards.wishes.insert(batch.node, Wish { size: *size, life: batch.incarnation, since });
+                self.deltas.push(Delta::Shards);
+            }
+            ShardCommand::Found { replicas, users }
+                if replicas.iter().all(|it| shards.wishes.contains_key(it)) =>
+            {
+                shards.founded += 1;
+                while shards
+                    .all
+                    .keys()
+                    .chain([&ShardId::MAIN])
+                    .any(|it| it.is_named_by(ShardId(shards.founded).salt(0)))
+                {
+                    shards.founded += 1;
+                }
+                let shard = Shard { replicas: replicas.clone(), users: users.clone(), ..Shard::default() };
+                shards.all.insert(ShardId(shards.founded), shard);
+            }
+            ShardCommand::Found { .. } => {}
+            ShardCommand::Close(id) => {
+                self.change(*id, |shard| shard.is_closing = true);
+                self.escrow().recall_all(|_, of, _, _| of == *id);
+            }
+            ShardCommand::Recall(loans) => {
+                loans.iter().for_each(|(scope, id)| _ = self.escrow().recall(*id, scope))
+            }
+            ShardCommand::News(id, parcel) => self.read(*id, parcel),
+            ShardCommand::Fetch(calls) => self.fetch(batch.node, calls),
+            ShardCommand::Withdraw(_, call)
+                if self.state.outlines.contains_key(call) || planted("withdrawal-forgotten") => {}
+            ShardCommand::Withdraw(id, call) => self.change(*id, |shard| _ = shard.withdrawn.insert(*call)),
+            ShardCommand::WriteOff(id) => self.write_off(*id),
+        }
+        let is_over = |it: &Shard| it.is_closing && (it.is_empty() || planted("shard-gone-with-its-calls"));
+        self.state.shards.all.retain(|_, it| !is_over(it));
+        if self.state.shards.all.len() != before {
+            self.deltas.push(Delta::Shards);
+        }
+    }
+
+    fn read(&mut self, id: ShardId, parcel: &Parcel<News>) {
+        let Some(shard) = self.state.shards.all.get_mut(&id) else { return };
+        if shard.lost_at.is_some() {
+            shard.post.skip_to(parcel);
+        }
+        shard.nonces.retain(|it, _| {
+            !it.any_use().is_stale(self.state.time) && !self.state.proofs.knows(&it.any_use())
+        });
+        let (mut spent, mut is_awaited, mut has_orphans) = (BTreeMap::new(), false, false);
+        for news in shard.post.open(parcel) {
+            match news {
+                News::Admitted(admitted) => self.admit(id, admitted, &mut spent),
+                News::Answered(call, wall, time) => {
+                    let Some(outline) = self.state.outlines.get_mut(call) else { continue };
+                    self.state.census.remove(LiveCall::Outlined(outline));
+                    Arc::make_mut(outline).answered_at = Some(*wall);
+                    self.state.census.add(LiveCall::Outlined(outline));
+                    self.state.balances.answered(*call, *time);
+                    self.deltas.push(Delta::Outlined(outline.clone()));
+                }
+                News::Ended(cdr, refused) => self.end(cdr.clone(), *refused),
+                News::HandedOver(Whole(record)) => has_orphans |= self.take_orphan(record),
+                News::Cleared(home, epoch) => {
+                    self.change(id, |shard| shard.claims.retain(|of, (to, _)| of != home || *to > *epoch));
+                    (is_awaited, has_orphans) = (true, true);
+                }
+                News::Returned(scope) => {
+                    self.escrow().end(id, scope);
+                    spent.remove(scope);
+                    is_awaited = true;
+                }
+                News::ReturnedNonce(nonce) => {
+                    self.change(id, |shard| is_awaited |= shard.nonces.insert(*nonce, None).is_some())
+                }
+            }
+        }
+        spent.iter().for_each(|(scope, tokens)| self.escrow().lend(id, scope, *tokens, Money(0)));
+        if has_orphans {
+            self.state.settle(self.deltas);
+        }
+        if is_awaited || has_orphans {
+            self.deltas.push(Delta::Shards);
+        }
+    }
+
+    /// Tokens become slots, calls in windows and money of a call: in one step, so that the room is never free in between.
+    fn admit(&mut self, id: ShardId, admitted: &Admitted, spent: &mut BTreeMap<Scope, u32>) {
+        let (mut outline, call) = (admitted.outline.clone(), admitted.outline.id);
+        for (scope, tokens) in admitted.tokens() {
+            self.escrow().spend(id, &scope, tokens);
+            *spent.entry(scope).or_default() += tokens;
+        }
+        let state = &mut *self.state;
+        admitted.proof.iter().for_each(|proof| _ = state.proofs.take(proof, state.time));
+        let Some(shard) = state.shards.all.get_mut(&id) else { return };
+        if shard.withdrawn.remove(&call) {
+            return shard.post.write(Order::Forget(call));
+        }
+        shard.calls += 1;
+        if state.known(&outline.key).is_some() {
+            // Its INVITE reached two groups at once. Copies lead to the call that was known first.
+            Arc::make_mut(&mut outline).key.dialog = u128::from(call.0);
+        }
+        if let Some(trunk) = outline.billed_on() {
+            let rated = Rated { direction: outline.direction, to: &outline.to, lasted_ms: None };
+            state.balances.reserve_late(call, trunk, rated, &state.resources);
+        }
+        if !planted("shard-calls-uncounted") {
+            state.count(&admitted.windows);
+        }
+        state.invites.decide(&outline.key, call, None);
+        state.slots.take(call, &outline.slots);
+        state.census.add(LiveCall::Outlined(&outline));
+        self.deltas.push(Delta::Outlined(outline.clone()));
+        state.outlines.insert(call, outline);
+    }
+
+    fn end(&mut self, cdr: Arc<Cdr>, refused: Option<u16>) {
+        if let Some(outline) = self.remove(cdr.id) {
+            self.state.slots.release(outline.id, &outline.slots);
+            self.state.invites.finish(&outline.key, refused, self.state.time);
+        } else if !planted("cdr-from-both-groups") {
+            return;
+        }
+        self.state.keep_cdr(cdr, self.deltas);
+    }
+
+    fn fetch(&mut self, by: NodeId, calls: &[Whole]) {
+        let mut has_orphans = false;
+        for Whole(record) in calls {
+            let Some(outline) = self.state.outlines.get(&record.id) else { continue };
+            let is_lost = self.state.shards.get(outline.shard).is_some_and(|it| it.lost_at.is_some());
+            if self.state.holds(by, record.home, record.epoch) {
+                self.take_over(record.clone());
+            } else if is_lost && is_orphan(self.state, outline) {
+                has_orphans |= self.take_orphan(record);
+            }
+        }
+        if has_orphans {
+            self.state.settle(self.deltas);
+        }
+    }
+
+    /// A call that its holder goes on carrying is the main group's from now on.
+    pub(super) fn take_over(&mut self, record: Arc<CallRecord>) {
+        if let Some((from, record)) = self.take(record) {
+            self.change(from, |shard| shard.post.write(Order::Forget(record.id)));
+        }
+    }
+
+    /// So is one that nobody carries. Gives whether it was not before.
+    fn take_orphan(&mut self, record: &Arc<CallRecord>) -> bool {
+        self.take(record.clone()).map(|(_, record)| self.deltas.push(Delta::HandedOver(record))).is_some()
+    }
+
+    /// A record takes the place of its outline, with the same slots.
+    fn take(&mut self, mut record: Arc<CallRecord>) -> Option<(ShardId, Arc<CallRecord>)> {
+        let outline = self.remove(record.id)?;
+        if record.admit.key != outline.key {
+            Arc::make_mut(&mut Arc::make_mut(&mut record).admit).key = outline.key;
+        }
+        self.state.census.add(LiveCall::Whole(&record));
+        self.state.digest = self.state.digest.wrapping_add(digest::of_call(&record));
+        self.state.calls.insert(record.id, record.clone());
+        Some((outline.shard, record))
+    }
+
+    fn remove(&mut self, call: CallId) -> Option<Arc<Outline>> {
+        let outline = self.state.outlines.remove(&call)?;
+        self.state.census.remove(LiveCall::Outlined(&outline));
+        self.change(outline.shard, |shard| shard.calls -= 1);
+        Some(outline)
+    }
+
+    /// What a lost shard had borrowed is free, and its calls that nobody has fetched end.
+    fn write_off(&mut self, id: ShardId) {
+        let Some(shard) = self.state.shards.get(id).filter(|it| it.lost_at.is_some()) else { return };
+        let loans: Vec<Scope> = shard.loans.keys().cloned().collect();
+        loans.iter().for_each(|scope| self.escrow().end(id, scope));
+        for outline in self.state.outlines.clone().values().filter(|it| it.shard == id) {
+            if let Some(node) = self.state.node_of(outline.id).filter(|_| is_orphan(self.state, outline)) {
+                let cdr = outline.written_off(node);
+                let refused = outline.answered_at.is_none().then_some(cdr.sip_status);
+                self.end(Arc::new(cdr), refused);
+            }
+        }
+        self.change(id, |shard| shard.claims.clear());
+        self.state.forget_homes();
+    }
+
+    fn change(&mut self, id: ShardId, change: impl FnOnce(&mut Shard)) {
+        self.state.shards.all.entry(id).and_modify(change);
+    }
+
+    fn escrow(&mut self) -> Escrow<'_> {
+        Escrow { state: self.state, deltas: self.deltas }
+    }
+}
+
+/// Whether the process that carried a call does so no more.
+pub(crate) fn is_orphan(state: &State, outline: &Outline) -> bool {
+    state.home(outline.home).is_none_or(|home| home.epoch != outline.epoch)
+}

@@ -1,0 +1,150 @@
+//! The live calls of the whole cluster, whichever group keeps their records.
+
+use std::sync::Arc;
+
+use call::{CallId, CallRecord, HomeId, Phase};
+use imbl::OrdMap;
+use machine::WallTime;
+use trunk::{Direction, Name, Party, Slot};
+
+use crate::shard::Outline;
+
+/// All live calls at one moment. It shares its trees with the state: whoever goes through it holds nobody up.
+#[derive(Clone, Debug)]
+pub struct LiveCalls {
+    pub(super) records: OrdMap<CallId, Arc<CallRecord>>,
+    pub(super) outlines: OrdMap<CallId, Arc<Outline>>,
+}
+
+impl LiveCalls {
+    /// Those of the main group, then those of shards.
+    pub fn iter(&self) -> impl Iterator<Item = LiveCall<'_>> {
+        self.records
+            .values()
+            .map(|it| LiveCall::Whole(it))
+            .chain(self.outlines.values().map(|it| LiveCall::Outlined(it)))
+    }
+
+    /// One of them.
+    pub fn get(&self, id: CallId) -> Option<LiveCall<'_>> {
+        let whole = self.records.get(&id).map(|it| LiveCall::Whole(it));
+        whole.or_else(|| Some(LiveCall::Outlined(self.outlines.get(&id)?)))
+    }
+
+    /// At most so many of those that are wanted, by their ids: the first after an id, or else the last.
+    pub fn page(
+        &self,
+        after: Option<CallId>,
+        limit: usize,
+        is_wanted: impl Fn(&LiveCall<'_>) -> bool,
+    ) -> Vec<LiveCall<'_>> {
+        let range =
+            (after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded), std::ops::Bound::Unbounded);
+        let records = self.records.range(range).map(|(_, it)| LiveCall::Whole(it)).filter(&is_wanted);
+        let outlines = self.outlines.range(range).map(|(_, it)| LiveCall::Outlined(it)).filter(&is_wanted);
+        let mut page: Vec<_> = match after {
+            Some(_) => records.take(limit).chain(outlines.take(limit)).collect(),
+            None => records.rev().take(limit).chain(outlines.rev().take(limit)).collect(),
+        };
+        page.sort_unstable_by_key(|it| it.id());
+        if after.is_none() {
+            page.drain(..page.len().saturating_sub(limit));
+        }
+        page.truncate(limit);
+        page
+    }
+}
+
+/// What every node knows of a live call.
+#[derive(Clone, Copy, Debug)]
+pub enum LiveCall<'a> {
+    /// The main group has its record.
+    Whole(&'a CallRecord),
+    /// A shard has.
+    Outlined(&'a Outline),
+}
+
+impl<'a> LiveCall<'a> {
+    /// Its name.
+    pub fn id(self) -> CallId {
+        match self {
+            LiveCall::Whole(it) => it.id,
+            LiveCall::Outlined(it) => it.id,
+        }
+    }
+
+    /// The home that its peers see.
+    pub fn home(self) -> HomeId {
+        match self {
+            LiveCall::Whole(it) => it.home,
+            LiveCall::Outlined(it) => it.home,
+        }
+    }
+
+    /// Who calls, and who is called.
+    pub fn parties(self) -> (&'a Party, Option<&'a Party>) {
+        match self {
+            LiveCall::Whole(it) => (&it.admit.party, it.attempts.last().map(|tried| &tried.party)),
+            LiveCall::Outlined(it) => (&it.caller, Some(&it.callee)),
+        }
+    }
+
+    /// Whose call it is.
+    pub fn tenant(self) -> Option<&'a Name> {
+        match self {
+            LiveCall::Whole(it) => it.admit.plan.tenant.as_ref(),
+            LiveCall::Outlined(it) => it.tenant.as_ref(),
+        }
+    }
+
+    /// Which way it goes.
+    pub fn direction(self) -> Direction {
+        match self {
+            LiveCall::Whole(it) => it.admit.plan.direction,
+            LiveCall::Outlined(it) => it.direction,
+        }
+    }
+
+    /// The Call-ID of the caller's leg.
+    pub fn call_id(self) -> &'a str {
+        match self {
+            LiveCall::Whole(it) => &it.admit.facts.call_id,
+            LiveCall::Outlined(it) => &it.call_id,
+        }
+    }
+
+    /// The caller's number, and the one that was called.
+    pub fn numbers(self) -> [&'a str; 2] {
+        match self {
+            LiveCall::Whole(it) => [&it.admit.facts.from, &it.admit.facts.to],
+            LiveCall::Outlined(it) => [&it.from, &it.to],
+        }
+    }
+
+    /// When its INVITE came.
+    pub fn started_at(self) -> WallTime {
+        match self {
+            LiveCall::Whole(it) => it.admit.started_at,
+            LiveCall::Outlined(it) => it.started_at,
+        }
+    }
+
+    /// When it was answered.
+    pub fn answered_at(self) -> Option<WallTime> {
+        match self {
+            LiveCall::Whole(it) => match &it.phase {
+                Phase::Answered { confirm, .. } => Some(confirm.answered_at),
+                Phase::Ringing { .. } => None,
+            },
+            LiveCall::Outlined(it) => it.answered_at,
+        }
+    }
+
+    /// What it takes of limits.
+    pub fn slots(self) -> &'a [Slot] {
+        match self {
+            LiveCall::Whole(it) => &it.slots,
+            LiveCall::Outlined(it) => &it.slots,
+        }
+    }
+}

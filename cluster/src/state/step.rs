@@ -1,0 +1,369 @@
+//! Calls in the main group: who is let in, where to, and what each leaves.
+
+use std::sync::Arc;
+
+use call::{
+    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, End, Epoch, HomeId, Limited, LimitedBy,
+    NodeId, Phase, Refuse,
+};
+use machine::museum::planted;
+use trunk::{Direction, Name, Rated, Scope, Side, Slot};
+
+use super::escrow::Escrow;
+use super::ledger::Ledger;
+use super::windows::Windows;
+use super::{Delta, LiveCall, State, digest, slots};
+use crate::shard::tokens_for;
+
+/// One command of one call, on its way through the state.
+pub(super) struct Step<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) deltas: &'a mut Vec<Delta>,
+    pub(super) node: NodeId,
+    pub(super) call: CallId,
+    pub(super) home: HomeId,
+}
+
+/// Whether what is lent to shards counts as used.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Loans {
+    Count,
+    AreBack,
+}
+
+impl Step<'_> {
+    /// Recalls from shards what a command needs. Gives whether it had better wait for that.
+    pub(super) fn recalls(&mut self, epoch: Epoch, command: &CallCommand) -> bool {
+        if !self.state.holds(self.node, self.home, epoch) {
+            return false;
+        }
+        match command {
+            CallCommand::Admit(admit) if !admit.emergency && self.state.known(&admit.key).is_none() => {
+                let waits = admit.proof.is_some_and(|proof| self.escrow().free_nonce(&proof));
+                let Ok(target) = self.decide(admit, Loans::AreBack) else { return waits };
+                let tokens = tokens_for(&call::slots_for(&admit.plan, target), admit.plan.windows.iter());
+                let call = Rated { direction: admit.plan.direction, to: &admit.facts.to, lasted_ms: None };
+                let is_short =
+                    admit.billed_on().is_some_and(|(trunk, _)| self.escrow().free_money(trunk, call));
+                self.escrow().make_room(&tokens) || is_short || waits
+            }
+            CallCommand::Refuse(refuse) => refuse.proof.is_some_and(|proof| self.escrow().free_nonce(&proof)),
+            CallCommand::Change(Change::Attempt(attempt)) => self.recalls_for(attempt) == Some(true),
+            CallCommand::Admit(_) | CallCommand::Change(_) => false,
+        }
+    }
+
+    fn recalls_for(&mut self, attempt: &Attempt) -> Option<bool> {
+        let record = self.state.calls.get(&self.call).filter(|it| !it.admit.emergency)?.clone();
+        let admit = attempt.admit(&record.admit);
+        let at = self.first_free(&admit, attempt.from_target, Some(&record), Loans::AreBack).ok()?;
+        let (target, wanted) = (admit.plan.targets.get(usize::from(at))?, call::slots_for(&admit.plan, at));
+        let tokens =
+            tokens_for(wanted.iter().filter(|it| !record.slots.contains(it)), record.uncounted(target));
+        let is_short = target.redirected.as_ref().and_then(|it| it.forwarded.as_ref()).is_some_and(|by| {
+            let call = Rated { direction: Direction::Forward, to: &by.called, lasted_ms: None };
+            self.escrow().free_money(&by.trunk, call)
+        });
+        Some(self.escrow().make_room(&tokens) || is_short)
+    }
+
+    fn escrow(&mut self) -> Escrow<'_> {
+        Escrow { state: self.state, deltas: self.deltas }
+    }
+
+    fn lent(&self, scope: &Scope, loans: Loans) -> u32 {
+        if loans == Loans::Count && !planted("lent-room-used") { self.state.shards.lent(scope) } else { 0 }
+    }
+
+    /// Decides it.
+    pub(super) fn run(&mut self, epoch: Epoch, command: &CallCommand) -> call::Outcome {
+        if !self.state.holds(self.node, self.home, epoch) && !planted("epoch-unchecked") {
+            return call::Outcome::Stale;
+        }
+        match command {
+            CallCommand::Admit(admit) => self.admit(epoch, admit),
+            CallCommand::Refuse(refuse) => self.refuse(refuse),
+            CallCommand::Change(change) => self.change(change),
+        }
+    }
+
+    fn admit(&mut self, epoch: Epoch, admit: &Arc<Admit>) -> call::Outcome {
+        if self.state.outlines.contains_key(&self.call) {
+            // Its shard has let it in, and its node has not heard so.
+            let record = CallRecord::admitted(self.call, self.home, epoch, admit.clone(), 0, self.state.time);
+            Ledger { state: self.state, deltas: self.deltas }.take_over(Arc::new(record));
+            return call::Outcome::Target(0);
+        }
+        if let Some(known) = self.state.known(&admit.key).filter(|_| !planted("copy-admitted")) {
+            return known;
+        }
+        if self.state.calls.contains_key(&self.call) {
+            return call::Outcome::Duplicate(self.call);
+        }
+        let replayed = admit.proof.as_ref().is_some_and(|proof| !self.state.take_proof(proof));
+        // An emergency call is put through (I-27), perhaps long before it could be recorded.
+        if replayed && !admit.emergency {
+            return call::Outcome::Replayed;
+        }
+        let decided =
+            self.decide(admit, Loans::Count).and_then(|target| self.set_aside(admit).map(|()| target));
+        let target = match decided {
+            Ok(target) => target,
+            Err(limited) => {
+                let cdr = Cdr::limited(self.call, admit, &limited, &self.state.resources, self.node);
+                self.state.keep_cdr(Arc::new(cdr), self.deltas);
+                self.state.invites.decide(&admit.key, self.call, Some(limited.clone()));
+                self.state.invites.finish(&admit.key, None, self.state.time);
+                return call::Outcome::Limited(limited);
+            }
+        };
+        if !admit.emergency {
+            self.state.count(&admit.plan.windows);
+        }
+        self.state.invites.decide(&admit.key, self.call, None);
+        let at = self.state.time;
+        let record = CallRecord::admitted(self.call, self.home, epoch, admit.clone(), target, at);
+        self.state.slots.take(self.call, &record.slots);
+        self.check_limits(&record);
+        self.state.census.add(LiveCall::Whole(&record));
+        self.state.digest = self.state.digest.wrapping_add(digest::of_call(&record));
+        let record = Arc::new(record);
+        self.deltas.push(Delta::Call(record.clone()));
+        self.state.calls.insert(self.call, record);
+        Escrow { state: self.state, deltas: self.deltas }.lend_for(self.node, admit);
+        call::Outcome::Target(target)
+    }
+
+    /// The first target for which everything is free, or the limit that says no.
+    fn decide(&self, admit: &Admit, loans: Loans) -> Result<u16, Limited> {
+        if admit.emergency && !planted("help-is-limited") {
+            return Ok(0);
+        }
+        match admit.plan.windows.iter().find_map(|name| self.window_full(name, loans)) {
+            Some(limited) => Err(limited),
+            None => self.first_free(admit, 0, None, loans),
+        }
+    }
+
+    /// Money for the first minute of a call.
+    fn set_aside(&mut self, admit: &Admit) -> Result<(), Limited> {
+        let Some((trunk, _)) = admit.billed_on().filter(|_| !admit.emergency) else { return Ok(()) };
+        let call = Rated { direction: admit.plan.direction, to: &admit.facts.to, lasted_ms: None };
+        self.state.balances.reserve(self.call, trunk, call, None, &self.state.resources)
+    }
+
+    /// The same for the call that a trunk makes of this one where it forwards it to this target.
+    fn set_aside_for_forwarding(
+        &mut self,
+        record: &CallRecord,
+        admit: &Admit,
+        target: u16,
+    ) -> Result<(), Limited> {
+        let target = admit.plan.targets.get(usize::from(target)).filter(|_| !admit.emergency);
+        let redirected = target.and_then(|target| target.redirected.as_ref());
+        let Some(forwarded) = redirected.and_then(|it| it.forwarded.as_ref()) else { return Ok(()) };
+        let answered = matches!(record.phase, Phase::Answered { .. }).then_some(record.moments.answered);
+        let call = Rated { direction: Direction::Forward, to: &forwarded.called, lasted_ms: None };
+        let (id, trunk) = (self.call.forwarded(), &forwarded.trunk);
+        self.state.balances.reserve(id, trunk, call, answered, &self.state.resources)
+    }
+
+    /// The window of a trunk that has no room for another call.
+    fn window_full(&self, name: &Name, loans: Loans) -> Option<Limited> {
+        let limits = &self.state.resources.trunks.get(name)?.limits;
+        let (never, lent) = (Windows::default(), self.lent(&Scope::Trunk(name.clone()), loans));
+        let exceeded =
+            self.state.windows.get(name).unwrap_or(&never).exceeded(self.state.time, limits, lent)?;
+        Some(Limited {
+            kind: exceeded.kind,
+            scope: name.clone(),
+            limit: exceeded.limit,
+            egress: false,
+            retry_after_s: exceeded.retry_after_s,
+        })
+    }
+
+    /// The first target from `from` on for which everything is free; `record` is what the call holds already.
+    fn first_free(
+        &self,
+        admit: &Admit,
+        from: u16,
+        record: Option<&CallRecord>,
+        loans: Loans,
+    ) -> Result<u16, Limited> {
+        let held = record.map_or(&[][..], |record| &record.slots);
+        let mut first = None;
+        for (at, target) in admit.plan.targets.iter().enumerate().skip(usize::from(from)) {
+            let Ok(at) = u16::try_from(at) else { break };
+            let wanted = call::slots_for(&admit.plan, at);
+            let full = self
+                .state
+                .slots
+                .first_full(&self.state.resources, &wanted, held, |scope| self.lent(scope, loans));
+            let full = full.map(|(slot, limit)| slot_limited(slot, limit));
+            // A call that a trunk forwards counts in its windows, too.
+            let forwards = || record?.uncounted(target).find_map(|name| self.window_full(name, loans));
+            match full.or_else(forwards) {
+                _ if admit.emergency && !planted("help-is-limited") => return Ok(at),
+                None => return Ok(at),
+                Some(limited) => {
+                    first.get_or_insert(limited);
+                }
+            }
+        }
+        // A plan has a target (`trunk`), an attempt asks for one that its plan has (`call`); a limit of nobody
+        // is what a caller hears who breaks that.
+        Err(first.unwrap_or_else(|| Limited {
+            kind: LimitedBy::Concurrent,
+            scope: admit.party.name().clone(),
+            limit: 0,
+            egress: false,
+            retry_after_s: 0,
+        }))
+    }
+
+    fn refuse(&mut self, refuse: &Refuse) -> call::Outcome {
+        if self.state.known(&refuse.key).is_none() {
+            // Used or not, it is refused; but it proves nothing a second time.
+            let _ = refuse.proof.as_ref().is_none_or(|proof| self.state.take_proof(proof));
+            self.state.keep_cdr(Arc::new(Cdr::refused(self.call, refuse, self.node)), self.deltas);
+            self.state.invites.decide(&refuse.key, self.call, None);
+            self.state.invites.finish(&refuse.key, Some(refuse.status), self.state.time);
+        }
+        call::Outcome::Done
+    }
+
+    fn change(&mut self, change: &Change) -> call::Outcome {
+        let Some(record) = self.state.calls.get(&self.call).filter(|record| record.home == self.home) else {
+            return call::Outcome::Stale;
+        };
+        match change {
+            Change::Attempt(attempt) => {
+                let record = record.clone();
+                self.attempt(&record, attempt, change)
+            }
+            Change::End(end) => {
+                let record = record.clone();
+                self.end(&record, end);
+                call::Outcome::Done
+            }
+            _ => {
+                self.update(change, None);
+                if let (Change::Confirm(_), Some(record)) = (change, self.state.calls.get(&self.call)) {
+                    self.state.balances.answered(self.call, record.moments.answered);
+                }
+                call::Outcome::Done
+            }
+        }
+    }
+
+    fn attempt(&mut self, record: &CallRecord, attempt: &Attempt, change: &Change) -> call::Outcome {
+        if matches!(record.phase, Phase::Answered { .. }) && record.ivr.is_none() {
+            return call::Outcome::Stale;
+        }
+        let admit = attempt.admit(&record.admit);
+        let free = self.first_free(&admit, attempt.from_target, Some(record), Loans::Count);
+        let paid =
+            free.and_then(|target| self.set_aside_for_forwarding(record, &admit, target).map(|()| target));
+        let target = match paid {
+            Ok(target) => target,
+            Err(limited) => {
+                if self.state.hunts() {
+                    self.update(change, None);
+                }
+                return call::Outcome::Limited(limited);
+            }
+        };
+        let granted = admit.plan.targets.get(usize::from(target));
+        if let Some(granted) = granted.filter(|_| !planted("forwarding-uncounted")) {
+            self.state.count(&record.uncounted(granted).cloned().collect::<Vec<_>>());
+        }
+        // One step: nobody can take the slot in between, and none is held twice.
+        let wanted = call::slots_for(&admit.plan, target);
+        let given: Vec<Slot> = record.slots.iter().filter(|slot| !wanted.contains(slot)).cloned().collect();
+        let taken: Vec<Slot> = wanted.into_iter().filter(|slot| !record.slots.contains(slot)).collect();
+        if !planted("slot-leaked-by-failover") {
+            self.state.slots.release(self.call, &given);
+        }
+        self.state.slots.take(self.call, &taken);
+        self.update(change, Some(target));
+        call::Outcome::Target(target)
+    }
+
+    fn update(&mut self, change: &Change, granted: Option<u16>) {
+        if let Some(record) = self.state.calls.get_mut(&self.call) {
+            let before = digest::of_call(record);
+            let answers = matches!(change, Change::Confirm(_));
+            if answers {
+                self.state.census.remove(LiveCall::Whole(record));
+            }
+            Arc::make_mut(record).apply(change, granted, self.state.time);
+            if answers {
+                self.state.census.add(LiveCall::Whole(record));
+            }
+            let after = digest::of_call(record);
+            self.state.digest = self.state.digest.wrapping_sub(before).wrapping_add(after);
+            self.deltas.push(Delta::Call(record.clone()));
+        }
+    }
+
+    fn end(&mut self, record: &Arc<CallRecord>, end: &End) {
+        let admitted_by = self.state.node_of(self.call).unwrap_or(self.node);
+        let mut cdr = Cdr::ended(record, end, None, (admitted_by, self.node));
+        let Admit { plan, caller, .. } = &*record.admit;
+        let own = record.attempts.last().and_then(|it| {
+            let redirected = it.redirected.as_deref();
+            self.state.resources.handed_back(&plan.called, &it.party, redirected, caller)
+        });
+        if let Some(own) = own {
+            cdr.facts.presented = Some(own.number);
+        }
+        self.state.calls.remove(&self.call);
+        self.state.census.remove(LiveCall::Whole(record));
+        if !planted("slot-leaked-by-cancel") || end.status != 487 {
+            self.state.slots.release(self.call, &record.slots);
+        }
+        if planted("slot-released-twice") {
+            self.state.slots.release(self.call, &record.slots);
+        }
+        let refused = matches!(record.phase, Phase::Ringing { .. }).then_some(end.status);
+        self.state.invites.finish(&record.admit.key, refused, self.state.time);
+        self.state.digest = self.state.digest.wrapping_sub(digest::of_call(record));
+        self.deltas.push(Delta::CallEnded(record.clone()));
+        if planted("cdr-twice") && record.attempts.len() > 1 {
+            self.state.keep_cdr(Arc::new(cdr.clone()), self.deltas);
+        }
+        let forwarding = Cdr::forwarding(record, &cdr);
+        if !planted("cdr-missing-of-cancelled") || end.status != 487 {
+            self.state.keep_cdr(Arc::new(cdr), self.deltas);
+        }
+        if let Some(forwarding) = forwarding.filter(|_| !planted("forwarding-unbilled")) {
+            self.state.keep_cdr(Arc::new(forwarding), self.deltas);
+        }
+    }
+
+    /// No admission but an emergency takes a scope above its limit.
+    fn check_limits(&self, record: &CallRecord) {
+        for slot in &record.slots {
+            let used = self.state.slots.used(&slot.scope);
+            let limit = slots::limit(&self.state.resources, &slot.scope);
+            assert!(
+                record.admit.emergency
+                    || limit.is_none_or(|limit| used <= limit as usize)
+                    || planted("limit-passed-by-one"),
+                "{used} slots of {:?} are held",
+                slot.scope
+            );
+        }
+    }
+}
+
+fn slot_limited(slot: &Slot, limit: u32) -> Limited {
+    Limited {
+        kind: LimitedBy::Concurrent,
+        scope: slot.scope.name().clone(),
+        limit,
+        egress: slot.side == Side::Egress,
+        retry_after_s: 0,
+    }
+}

@@ -1,0 +1,160 @@
+//! I-52: a shard never has more than the main group counts as lent, and lets nothing in under a limit that its node knows to be
+//! passed. I-53: the copies of a shard are equal, what one has applied is on the disks of most, and no call is left behind in it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use call::{CallId, NodeId};
+use cluster::State;
+use cluster::shard::{News, ShardId, ShardState};
+use machine::Instant;
+use trunk::Scope;
+
+use super::durable::disks_forget;
+use super::{Invariant, View, in_shards};
+use crate::fault::Effects;
+use crate::plan::{Plan, trunk_name};
+
+/// I-52, of the trunk that callers use.
+#[derive(Debug, Default)]
+pub struct NothingUnlent {
+    /// Since when each node's copy has had more in use and lent than the limit.
+    beyond: BTreeMap<NodeId, Instant>,
+    seen: BTreeSet<CallId>,
+}
+
+/// What is wrong with the tokens of a shard, where neither copy has read what the other has not written.
+fn unlent(main: &State, id: ShardId, copy: &ShardState, scope: &Scope) -> Option<String> {
+    let shard = main.shards().get(id).filter(|it| it.lost_at.is_none())?;
+    let orders = shard.orders(u64::MAX);
+    let unread = copy.news(orders.read);
+    let is_spent = |news: &&News| matches!(news, News::Admitted(it) if it.outline.caller.scope() == *scope);
+    let (has, lent) =
+        (copy.tokens(scope) + unread.letters.iter().filter(is_spent).count() as u32, shard.lent(scope));
+    (unread.after == orders.read && unread.read <= orders.after && has > lent)
+        .then(|| format!("shard {id} has or has spent {has} tokens of {}, and {lent} are lent", scope.name()))
+}
+
+fn is_beyond(state: &State, scope: &Scope) -> bool {
+    let helped = state.calls().filter(|it| it.admit.emergency).count() as u32;
+    let taken = state.usage(scope).concurrent.saturating_sub(helped) + state.shards().lent(scope);
+    state.resources().concurrent(scope).is_some_and(|limit| taken > limit)
+}
+
+impl Invariant for NothingUnlent {
+    fn clause(&self) -> &'static str {
+        "I-52 a shard lets in only what was lent to it"
+    }
+
+    fn look(&mut self, view: &View<'_>) -> Option<String> {
+        let (scope, mut found) = (Scope::Trunk(trunk_name()), None);
+        for node in view.moved {
+            let (cluster, id) = (node.cluster(), node.cluster().node());
+            cluster.shards().read(|shard, _, copy| {
+                found = found.take().or_else(|| cluster.read(|main| unlent(main, shard, copy, &scope)));
+            });
+            if !cluster.read(|state| is_beyond(state, &scope))
+                || !view.up.contains(&id.0)
+                || !cluster.may_speak()
+            {
+                self.beyond.remove(&id);
+            } else {
+                self.beyond.entry(id).or_insert(view.at);
+            }
+            let is_known = self.beyond.get(&id).is_some_and(|since| view.at.since(*since) > UNDER_WAY);
+            for record in in_shards(node) {
+                if self.seen.insert(record.id) && is_known && record.admit.party.scope() == scope {
+                    found = Some(format!(
+                        "node {id} has call {} let in beyond a limit that was lowered",
+                        record.id
+                    ));
+                }
+            }
+        }
+        found
+    }
+}
+
+/// I-53. Tells `effects` when a shard has no majority.
+#[derive(Debug)]
+pub struct EqualShards {
+    effects: Arc<Effects>,
+    disks_forget: bool,
+    /// The first copy that was seen of each shard at each of its last indexes, and who was compared with it.
+    seen: BTreeMap<(ShardId, u64), (ShardState, BTreeSet<NodeId>)>,
+}
+
+impl EqualShards {
+    /// In a run of this plan.
+    pub fn new(plan: &Plan, effects: Arc<Effects>) -> EqualShards {
+        EqualShards { effects, disks_forget: disks_forget(plan), seen: BTreeMap::new() }
+    }
+}
+
+/// How many nodes have a shard open, and an entry of it not on disk.
+fn disks_without(view: &View<'_>, shard: ShardId, index: u64) -> usize {
+    let mut without = 0;
+    for node in view.nodes {
+        node.cluster()
+            .shards()
+            .read(|id, (_, durable), _| without += usize::from(id == shard && durable <= index));
+    }
+    without
+}
+
+impl Invariant for EqualShards {
+    fn clause(&self) -> &'static str {
+        "I-53 the nodes of a shard agree, on their disks"
+    }
+
+    fn look(&mut self, view: &View<'_>) -> Option<String> {
+        let (mut found, mut fresh) = (None, Vec::new());
+        for node in view.moved.iter().map(node::NodeHandle::cluster) {
+            node.shards().read(|id, (index, _), copy| {
+                let (first, compared) = self.seen.entry((id, index)).or_insert_with(|| {
+                    fresh.push((id, index));
+                    (copy.clone(), BTreeSet::new())
+                });
+                if index > 0 && compared.insert(node.node()) && first != copy {
+                    found = Some(format!(
+                        "node {} has another state of shard {id} at index {index}",
+                        node.node()
+                    ));
+                }
+            });
+        }
+        let newest = view.nodes.iter().max_by_key(|node| node.cluster().applied())?.cluster();
+        for (id, index) in fresh.into_iter().filter(|(_, index)| *index > 0 && !self.disks_forget) {
+            let size = newest.read(|state| state.shards().get(id).map(|it| it.replicas.len()));
+            if size.is_some_and(|size| disks_without(view, id, index) * 2 > size) {
+                found = Some(format!("entry {index} of shard {id} is applied, and most disks don't have it"));
+            }
+        }
+        let decides = |nodes: &[NodeId]| {
+            let up = || nodes.iter().map(|it| it.0).filter(|it| view.up.contains(it));
+            up().any(|one| {
+                up().filter(|it| *it == one || view.links.hear_well(one, *it)).count() * 2 > nodes.len()
+            })
+        };
+        if newest.read(|state| {
+            state.shards().iter().any(|(_, it)| !decides(&it.replicas) || !it.has_majority(state))
+        }) {
+            self.effects.shard_stands_still(view.at);
+        }
+        found
+    }
+
+    fn end(&mut self, view: &View<'_>) -> Option<String> {
+        let mut left = None;
+        for node in view.nodes {
+            node.cluster()
+                .shards()
+                .read(|id, _, copy| left = left.or(copy.calls().next().map(|it| (id, it.id))));
+        }
+        left.map(|(shard, call)| format!("shard {shard} keeps call {call} when all have ended"))
+    }
+}
+
+/// No admission waits longer for a shard.
+const UNDER_WAY: Duration = Duration::from_millis(750);
