@@ -96,14 +96,7 @@ impl Plan {
     /// The plan that follows from a seed, without what is cut out of it.
     pub fn of(seed: u64, cut: &Cut) -> Plan {
         let mut rng = Rng::from_u64(seed ^ SALT);
-        let few = if rng.below(8) == 0 { 5 } else { 3 };
-        // More than vote: dear to run, so seldom, and not among the hundred of the suite.
-        let nodes = match seed % 64 {
-            _ if cut.only.is_some_and(Kind::needs_shards) => 6,
-            9 if seed > 100 => 9,
-            41 if seed > 100 => 15,
-            _ => few,
-        };
+        let nodes = nodes(seed, cut, &mut rng);
         let homes = 1 + rng.below(4) as u8;
         let glare = if rng.below(4) == 0 { 0.6 } else { 0.0 };
         let callers: Vec<Mix> = (0..=rng.below(3)).map(|_| mix(&mut rng, glare)).collect();
@@ -112,9 +105,12 @@ impl Plan {
         let mut variety = Variety::of(seed);
         cut.manner.into_iter().for_each(|choice| variety.choose(choice, seed));
         let mut planned = Plan { homes, callers, callees, limit, variety, ..Plan::empty(seed) };
-        planned.nodes = cut.nodes.unwrap_or(nodes);
-        planned.threads = 1 + seed % 3;
-        planned.shard_size = cut.shard_size.unwrap_or_else(|| shard_size(seed, planned.nodes));
+        (planned.nodes, planned.threads) = (nodes, 1 + seed % 3);
+        planned.shard_size = cut.shard_size.unwrap_or_else(|| shard_size(seed, nodes));
+        if planned.shard_size > 0 && limit < 1_000 {
+            // Large enough for something to be lent, and still reached.
+            planned.limit += nodes as u32;
+        }
         if glare > 0.0 {
             planned.hang_up_together();
         }
@@ -132,7 +128,8 @@ impl Plan {
         planned.behave(cut.manner);
         let any = |what: fn(Kind) -> bool| planned.faults.iter().any(|fault| what(fault.kind));
         let (named, guarded) = (any(Kind::needs_names), any(Kind::needs_guards));
-        let old = any(|kind| kind == Kind::RollingUpgrade);
+        // An older program knows no shards, and so many nodes are seldom all upgraded in time.
+        let old = any(|kind| kind == Kind::RollingUpgrade) && (planned.shard_size == 0 || seed % 13 == 1);
         (planned.named, planned.guarded, planned.old) = (named, guarded, old);
         redirects::lure(&mut planned);
         let busy = cut.only.is_none() && fault::is_busy(&planned);
@@ -388,6 +385,18 @@ impl Plan {
     pub fn host_of(&self, place: usize) -> String {
         if self.named { names::name_of(place) } else { callee(place).to_string() }
     }
+}
+
+/// How many nodes found the cluster.
+fn nodes(seed: u64, cut: &Cut, rng: &mut Rng) -> u64 {
+    let few = if rng.below(8) == 0 { 5 } else { 3 };
+    // More than vote: dear to run, so seldom, and not among the hundred of the suite.
+    cut.nodes.unwrap_or(match seed % 64 {
+        _ if cut.only.is_some_and(Kind::needs_shards) => 6,
+        9 if seed > 100 => 9,
+        41 if seed > 100 => 15,
+        _ => few,
+    })
 }
 
 /// Most worlds that are large enough have shards.

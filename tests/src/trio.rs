@@ -28,6 +28,8 @@ pub struct Setup {
     pub detect: Duration,
     /// Whether calls of a node's own address go on without a majority.
     pub keeps: bool,
+    /// `cluster.shard_size` of each.
+    pub shard_size: u8,
     /// What else stands in each node's file.
     pub more: String,
     /// What stands before each node's command line: nothing, or a launcher with its words.
@@ -43,6 +45,7 @@ impl Default for Setup {
             threads: 2,
             detect: Duration::from_secs(1),
             keeps: false,
+            shard_size: 0,
             more: String::new(),
             launcher: Vec::new(),
         }
@@ -88,7 +91,25 @@ impl Trio {
         let resources = toml(&trio);
         trio.node(1).apply(&resources);
         trio.spread();
+        if setup.shard_size > 0 {
+            trio.await_shards();
+        }
         trio
+    }
+
+    /// Waits until every running node has a shard, and every shard all its nodes. Gives them, as `/v1/status` does.
+    ///
+    /// # Panics
+    /// When that does not come about.
+    pub fn await_shards(&self) -> Vec<Value> {
+        let settled = || {
+            let status = crate::http::get(self.running().next()?.http(), "/v1/status").ok()?;
+            let shards = serde_json::from_str::<Value>(&status.body).ok()?.get("shards")?.as_array()?.clone();
+            let users: usize = shards.iter().filter_map(|it| Some(it["users"].as_array()?.len())).sum();
+            (users == self.running().count() && shards.iter().all(|it| it["state"] == "open"))
+                .then_some(shards)
+        };
+        wait::for_some(PATIENCE, settled).expect("every node has a shard")
     }
 
     /// Makes a further node; nothing of it runs yet. Without `founds` it waits to be let in.
@@ -114,6 +135,9 @@ impl Trio {
         );
         if self.setup.keeps {
             file += "on_quorum_loss = \"keep\"\n";
+        }
+        if self.setup.shard_size > 0 {
+            let _ = writeln!(file, "shard_size = {}", self.setup.shard_size);
         }
         if founds {
             let peers = (1..=self.setup.founders).map(|id| format!("\"{id}@{}\"", self.link(id)));

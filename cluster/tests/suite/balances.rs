@@ -15,12 +15,12 @@ fn money(text: &str) -> Money {
     Money::parse(text).unwrap()
 }
 
-fn tenant(credit: Option<&str>) -> Resource {
+pub fn tenant(credit: Option<&str>) -> Resource {
     let credit = credit.map(money);
     Resource::Tenant(Tenant { name: name("house"), account_sid: None, domain: None, credit })
 }
 
-fn tariff(increments: [u32; 2], per_minute: &str, setup: &str) -> Resource {
+pub fn tariff(increments: [u32; 2], per_minute: &str, setup: &str) -> Resource {
     let rate = Rate { prefix: "+31".to_owned(), per_minute: money(per_minute), setup: money(setup) };
     Resource::Tariff(Tariff { name: name("nl"), currency: "EUR".to_owned(), increments, rates: vec![rate] })
 }

@@ -22,6 +22,7 @@ mod rating;
 mod registrations;
 mod seats;
 mod several;
+mod shards;
 mod sinks;
 mod speakers;
 mod state;

@@ -14,6 +14,7 @@ use crate::support::{Heard, MemDisk, World, admit, end, gateway, name, pause, tr
 pub struct Nodes {
     pub net: Net,
     pub snapshot_every: u64,
+    pub shard_size: u8,
     pub floating: Vec<cluster::FloatingHome>,
     seed: u64,
     founders: u64,
@@ -25,10 +26,17 @@ pub struct Nodes {
 impl Nodes {
     /// A cluster of so many, founded and ready.
     pub async fn found(seed: u64, founders: u64) -> Nodes {
+        Nodes::found_with(seed, founders, |_| ()).await
+    }
+
+    /// The same with other settings.
+    pub async fn found_with(seed: u64, founders: u64, change: impl FnOnce(&mut Nodes)) -> Nodes {
         let net = Net::new(seed);
         let (up, disks, rng) = (BTreeMap::new(), BTreeMap::new(), Rng::from_u64(seed ^ 0xD15C));
         let (snapshot_every, floating) = (128 << 20, Vec::new());
-        let mut nodes = Nodes { net, snapshot_every, floating, seed, founders, up, disks, rng };
+        let mut nodes =
+            Nodes { net, snapshot_every, shard_size: 0, floating, seed, founders, up, disks, rng };
+        change(&mut nodes);
         nodes.start_all().await;
         nodes
     }
@@ -66,6 +74,7 @@ impl Nodes {
         let mut config = Config::alone(NodeId(id), name(&format!("n{id}")));
         (config.segment_len, config.cdr_file_len) = (128 << 10, 8 << 10);
         config.snapshot_every = self.snapshot_every;
+        config.shard_size = self.shard_size;
         config.peers = (1..=self.founders).map(peer).collect();
         config.floating = self.floating.clone();
         change(&mut config);

@@ -21,6 +21,10 @@ pub(crate) fn section(file: usize, node: &NodeFile, tree: &Node, problems: &mut 
         let hint = Some("500ms where the network is calm".to_owned());
         problems.error(file, &span("detect"), "detect is not from 100ms to 1m".to_owned(), hint);
     }
+    if ![0, 3, 5].contains(&cluster.shard_size) {
+        let hint = Some("3 outlive the death of one of them, 5 that of two; 0: no shards".to_owned());
+        problems.error(file, &span("shard_size"), "shard_size is not 0, 3 or 5".to_owned(), hint);
+    }
     peers(file, node, cluster, tree, problems);
     identity(file, cluster, tree, problems);
 }

@@ -123,6 +123,13 @@ fn members_of_a_cluster_are_held_to_reason() {
         &cluster("detect = \"99ms\""),
         &["n.toml:6:10: detect is not from 100ms to 1m (500ms where the network is calm)"],
     );
+    node_says(&cluster("shard_size = 5"), &[]);
+    node_says(
+        &cluster("shard_size = 2"),
+        &[
+            "n.toml:6:14: shard_size is not 0, 3 or 5 (3 outlive the death of one of them, 5 that of two; 0: no shards)",
+        ],
+    );
     node_says(&cluster("detect = \"100ms\"\non_quorum_loss = \"keep\""), &[]);
     node_says(
         &cluster("detect = 500\non_quorum_loss = \"deaf\"\nsecret_fle = \"k\""),

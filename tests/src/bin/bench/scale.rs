@@ -20,6 +20,7 @@ pub struct Options {
     seconds: f64,
     rounds: usize,
     held: u64,
+    shard_size: u8,
 }
 
 type Part = fn(&Options) -> Result<String, BenchError>;
@@ -33,7 +34,14 @@ impl Options {
     /// With the usage when it makes no sense.
     pub fn parse(words: &[&str]) -> Result<Self, BenchError> {
         let parts = PARTS.map(|(_, part)| part).to_vec();
-        let mut options = Self { parts, rates: vec![300.0, 1_000.0], seconds: 8.0, rounds: 3, held: 100_000 };
+        let mut options = Self {
+            parts,
+            rates: vec![300.0, 1_000.0],
+            seconds: 8.0,
+            rounds: 3,
+            held: 100_000,
+            shard_size: 3,
+        };
         for pair in words.chunks(2) {
             options
                 .take(pair)
@@ -51,6 +59,7 @@ impl Options {
             }
             ["--seconds", seconds] => self.seconds = seconds.parse().ok()?,
             ["--rounds", rounds] => self.rounds = rounds.parse().ok()?,
+            ["--shard-size", size] => self.shard_size = size.parse().ok()?,
             ["--held", calls] => self.held = calls.parse().ok()?,
             _ => return None,
         }
@@ -68,39 +77,56 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
     Ok(())
 }
 
-/// The CPU of all nodes together, of three and of nine in turns: without calls, and for a call at each rate.
+/// The clusters that are compared: their names, their nodes, and `cluster.shard_size`.
+const CLUSTERS: [(&str, u8, u8); 3] = [("three", 3, 0), ("nine", 9, 0), ("shards", 9, 3)];
+
+/// The CPU of three nodes, of nine, and of nine in shards, in turns: without calls, and for a call at each rate.
 fn nodes(options: &Options) -> Result<String, BenchError> {
-    let mut rounds = [Vec::new(), Vec::new()];
+    let mut rounds = CLUSTERS.map(|_| Vec::new());
     for _ in 0..options.rounds {
-        for (nodes, rounds) in [3, 9].into_iter().zip(&mut rounds) {
-            rounds.push(costs(options, nodes)?);
+        for (cluster, rounds) in CLUSTERS.into_iter().zip(&mut rounds) {
+            rounds.push(costs(options, cluster)?);
         }
     }
-    let rates = options.rates.iter().map(|rate| format!("CPU s per 1,000 calls at {rate}/s"));
-    let mut table = format!("{:36} {:>8} {:>8} {:>6}\n", "all nodes together", "three", "nine", "ratio");
+    let rates = options
+        .rates
+        .iter()
+        .flat_map(|rate| [format!("CPU s per 1,000 calls at {rate}/s"), "  of the busiest node".to_owned()]);
+    let mut table = format!(
+        "{:36} {:>8} {:>8} {:>6} {:>8} {:>6}\n",
+        "all nodes together", "three", "nine", "ratio", "shards", "ratio"
+    );
     for (row, name) in std::iter::once("CPU s a second, idle".to_owned()).chain(rates).enumerate() {
         let of =
             |rounds: &Vec<Vec<f64>>| median(rounds.iter().filter_map(|it| it.get(row).copied()).collect());
-        let [three, nine] = rounds.each_ref().map(of);
-        table += &format!("{name:36} {three:8.3} {nine:8.3} {:6.2}\n", nine / three);
+        let [three, nine, shards] = rounds.each_ref().map(of);
+        table += &format!(
+            "{name:36} {three:8.3} {nine:8.3} {:6.2} {shards:8.3} {:6.2}\n",
+            nine / three,
+            shards / three
+        );
     }
     Ok(table)
 }
 
 /// A column of that table.
-fn costs(options: &Options, nodes: u8) -> Result<Vec<f64>, BenchError> {
+fn costs(options: &Options, (name, nodes, shard_size): (&str, u8, u8)) -> Result<Vec<f64>, BenchError> {
     const IDLE: Duration = Duration::from_secs(4);
-    let subject = start_cluster(nodes, Vec::new())?;
+    let subject = start_cluster(nodes, shard_size, Vec::new())?;
     // The first calls fill allocators and caches.
     load::measure_by(&subject, Load::of(300.0, 2.0), &[])?;
     let processes = subject.processes();
     let before = system::cpu_s(&processes);
     wait::pass(IDLE);
     let mut costs = vec![(system::cpu_s(&processes) - before) / IDLE.as_secs_f64()];
+    let each = || processes.chunks(1).map(system::cpu_s).collect::<Vec<_>>();
     for rate in &options.rates {
+        let before = each();
         let outcome = load::measure_by(&subject, Load::of(*rate, options.seconds), &[])?;
-        println!("{nodes} nodes {rate}/s: {}", report::line(&outcome));
-        costs.push(outcome.cpu_s_per_thousand());
+        let spent: Vec<f64> = each().iter().zip(before).map(|(after, before)| after - before).collect();
+        let share = spent.iter().copied().fold(0.0, f64::max) / spent.iter().sum::<f64>();
+        println!("{name} {rate}/s: {}", report::line(&outcome));
+        costs.extend([outcome.cpu_s_per_thousand(), outcome.cpu_s_per_thousand() * share]);
     }
     Ok(costs)
 }
@@ -147,7 +173,7 @@ fn most_calls(name: &str, cores: u32, threads: u32, seconds: f64) -> Result<f64,
 /// Nine nodes hold many calls, without media, while a dashboard looks on; then the leader is killed.
 fn held(options: &Options) -> Result<String, BenchError> {
     const RATE: f64 = 720.0;
-    let mut subject = start_cluster(9, Vec::new())?;
+    let mut subject = start_cluster(9, options.shard_size, Vec::new())?;
     let (processes, calls) = (subject.processes(), options.held.next_multiple_of(9));
     let idle = system::memory_kib(&processes);
     let placing = Duration::from_secs_f64(calls as f64 / RATE);

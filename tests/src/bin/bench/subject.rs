@@ -64,7 +64,7 @@ impl Subject {
     pub fn start(kind: Kind, real_time: bool) -> Result<Self, BenchError> {
         match kind {
             Kind::Banyan => start_banyan(0, &system::pin(SUBJECT_CORE, real_time)),
-            Kind::Cluster => start_cluster(3, system::pin(SUBJECT_CORE, real_time)),
+            Kind::Cluster => start_cluster(3, 0, system::pin(SUBJECT_CORE, real_time)),
             Kind::Kamailio => start_kamailio(real_time),
         }
     }
@@ -192,10 +192,11 @@ pub fn run_banyan(node: &mut Node, real_time: bool) {
 ///
 /// # Errors
 /// When its data would be in memory.
-pub fn start_cluster(nodes: u8, launcher: Vec<String>) -> Result<Subject, BenchError> {
+pub fn start_cluster(nodes: u8, shard_size: u8, launcher: Vec<String>) -> Result<Subject, BenchError> {
     let setup = Setup {
         founders: nodes,
         homes: nodes,
+        shard_size,
         threads: 0,
         detect: Duration::from_millis(500),
         more: "\n[log]\nfilter = \"warn\"\n".to_owned(),

@@ -1,0 +1,306 @@
+//! Shards, over links in memory and in virtual time: limits stay exact, and calls outlive nodes, shards and disks.
+
+use std::collections::BTreeSet;
+
+use call::{Admit, CallCommand, CallId, LimitedBy, NodeId, Outcome as Said};
+use cluster::shard::ShardId;
+use cluster::{CdrFilter, Command, Outcome, Seat, State, Urgency};
+use env::{Disk as _, Purpose};
+use futures::future::join_all;
+use trunk::{Resource, Scope};
+
+use crate::balances::{tariff, tenant};
+use crate::net::peer;
+use crate::several::Nodes;
+use crate::support::{admit, confirm, end, gateway, name, pause, trunk, virtually};
+
+/// So many nodes in shards of three, with a trunk `t` and gateways `g` and `h` unless `set` says more of them.
+async fn sharded(count: u64, set: Vec<Resource>) -> Nodes {
+    let nodes = Nodes::found_with(7, count, |it| (it.shard_size, it.snapshot_every) = (3, 256 << 10)).await;
+    pause(3_000).await;
+    for set in [vec![trunk("t", |_| ()), gateway("g", None), gateway("h", None)], set] {
+        nodes.node(1).put(set).await.unwrap().unwrap();
+    }
+    nodes
+}
+
+fn read<R>(nodes: &Nodes, look: impl FnOnce(&State) -> R) -> R {
+    nodes.all().max_by_key(|it| it.applied()).unwrap().read(look)
+}
+
+/// The nodes of each shard.
+fn shards(nodes: &Nodes) -> Vec<Vec<u64>> {
+    read(nodes, |state| {
+        state.shards().iter().map(|(_, it)| it.replicas.iter().map(|id| id.0).collect()).collect()
+    })
+}
+
+/// How many calls the main group keeps, and how many shards do.
+fn kept(nodes: &Nodes) -> (usize, usize) {
+    read(nodes, |state| (state.calls().len(), state.census().all() - state.calls().len()))
+}
+
+fn pbx() -> Scope {
+    Scope::Trunk(name("t"))
+}
+
+/// A node proposes a command of its call of this number, and waits for what the call hears.
+async fn ask(nodes: &Nodes, node: u64, number: u64, command: CallCommand) -> Said {
+    let cluster = nodes.node(node);
+    let held = cluster.read(|state| state.held(NodeId(node))).remove(0);
+    let (id, mut looked) =
+        (CallId::new(cluster.booted().incarnation, number), nodes.heard(node).outcomes.len());
+    cluster.shards().propose(held.home, held.epoch, id, command, Urgency::Urgent);
+    for _ in 0..5_000 {
+        pause(1).await;
+        let heard = nodes.heard(node);
+        for pair in &heard.outcomes[std::mem::replace(&mut looked, heard.outcomes.len())..] {
+            if let (Command::Call { call, .. }, Outcome::Call(said)) = pair
+                && *call == id
+            {
+                return said.clone();
+            }
+        }
+    }
+    panic!("call {number} hears nothing on node {node}")
+}
+
+async fn call(nodes: &Nodes, node: u64, number: u64, change: impl FnOnce(&mut Admit)) -> Said {
+    let mut admit = admit(number, "t", &["g", "h"]);
+    admit.facts.to = "+31201234567".to_owned();
+    change(&mut admit);
+    ask(nodes, node, number, CallCommand::Admit(admit.into())).await
+}
+
+/// Calls of these numbers, 5 ms apart, to these nodes in turn. Those that are let in are answered.
+async fn calls(nodes: &Nodes, at: &[u64], numbers: std::ops::Range<u64>) -> Vec<Said> {
+    let first = numbers.start;
+    let one = async |(number, node): (u64, &u64)| {
+        pause((number - first) * 5).await;
+        let said = call(nodes, *node, number, |_| ()).await;
+        if matches!(said, Said::Target(_)) {
+            assert_eq!(ask(nodes, *node, number, confirm(1_800_000_001_000)).await, Said::Done);
+        }
+        said
+    };
+    let said = join_all(numbers.zip(at.iter().cycle()).map(one)).await;
+    pause(500).await;
+    said
+}
+
+fn let_in(said: &[Said]) -> usize {
+    said.iter().filter(|it| **it == Said::Target(0)).count()
+}
+
+const NINE: [u64; 9] = [1, 2, 3, 4, 5, 6, 7, 8, 9];
+
+#[test]
+fn every_kind_of_limit_is_reached_to_the_last_call_and_never_passed() {
+    let paid = trunk("t", |it| (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl"))));
+    let limits = [
+        (vec![trunk("t", |it| it.settings.limits.concurrent = Some(300))], Some(LimitedBy::Concurrent)),
+        (vec![trunk("t", |it| it.settings.limits.per_minute = Some(300))], Some(LimitedBy::Minute)),
+        (vec![trunk("t", |it| it.settings.limits.per_day = Some(300))], Some(LimitedBy::Day)),
+        // 300 first minutes at ten cents.
+        (vec![tenant(Some("30")), tariff([60, 60], "0.10", "0"), paid], Some(LimitedBy::Credit)),
+        // The others go to the next gateway.
+        (vec![gateway("g", Some(300))], None),
+    ];
+    for (set, by) in limits {
+        virtually(|| async {
+            let nodes = sharded(9, set).await;
+            // Two shards keep what they have borrowed, while the third needs all that is left.
+            let mut said = calls(&nodes, &NINE, 0..150).await;
+            said.extend(calls(&nodes, &[9], 150..330).await);
+            let is_right = |it: &&Said| match it {
+                Said::Limited(limited) => Some(limited.kind) == by,
+                other => by.is_none() && **other == Said::Target(1),
+            };
+            assert_eq!((let_in(&said), said.iter().filter(is_right).count()), (300, 30), "{by:?}");
+            assert!(kept(&nodes).1 > 100, "{by:?}: {:?}", kept(&nodes));
+            nodes.agree().await;
+            assert!(read(&nodes, State::is_consistent));
+        });
+    }
+}
+
+#[test]
+fn a_lower_limit_holds_as_soon_as_it_is_said_to_and_a_loan_that_nobody_needs_comes_back() {
+    virtually(|| async {
+        let nodes = sharded(6, Vec::new()).await;
+        assert_eq!(let_in(&calls(&nodes, &[1, 6], 0..60).await), 60);
+        let lower = trunk("t", |it| it.settings.limits.concurrent = Some(62));
+        nodes.node(1).put(vec![lower]).await.unwrap().unwrap();
+        assert_eq!(let_in(&calls(&nodes, &[6], 60..70).await), 2);
+        let lent = || read(&nodes, |state| state.shards().lent(&Scope::Gateway(name("g"))));
+        assert!(lent() > 0);
+        pause(21_000).await;
+        assert_eq!(lent(), 0);
+    });
+}
+
+#[test]
+fn a_nonce_counts_once_wherever_it_is_shown() {
+    virtually(|| async {
+        let nodes = sharded(6, Vec::new()).await;
+        calls(&nodes, &[1, 4], 0..2).await;
+        let issue = |drawn, nc| auth::Use {
+            issued: read(&nodes, State::time),
+            salt: nodes.node(1).shards().salt(drawn, true),
+            nc,
+        };
+        let show = async |node, number, proof| call(&nodes, node, number, |it| it.proof = Some(proof)).await;
+        let first = issue(1, 1);
+        assert_eq!(show(1, 10, first).await, Said::Target(0));
+        assert_eq!(kept(&nodes).0, 2, "its shard has let it in alone");
+        assert_eq!(show(4, 11, first).await, Said::Replayed);
+        assert_eq!(show(1, 12, auth::Use { nc: 2, ..first }).await, Said::Target(0));
+        assert_eq!(show(4, 13, issue(2, 1)).await, Said::Target(0), "a balancer has sent it elsewhere");
+        // At another shard, and so many milliseconds later at two nodes of its own.
+        for ms in 0..30 {
+            let proof = issue(100 + ms, 1);
+            let shown = [(4, 0), (1, ms), (2, ms)].map(async |(node, late)| {
+                pause(late).await;
+                show(node, 100 + ms * 10 + node, proof).await
+            });
+            assert_eq!(let_in(&join_all(shown).await), 1, "{ms} ms");
+        }
+    });
+}
+
+#[test]
+fn idle_shards_say_nothing() {
+    virtually(|| async {
+        let mut frames = Vec::new();
+        for size in [0, 3] {
+            let nodes = Nodes::found_with(7, 9, |it| it.shard_size = size).await;
+            pause(3_000).await;
+            let before = nodes.net.sent(Purpose::Raft);
+            pause(5_000).await;
+            frames.push(nodes.net.sent(Purpose::Raft) - before);
+            assert_eq!(shards(&nodes).len(), usize::from(size));
+        }
+        // A heartbeat a second in each shard would be 60 more, with its answers.
+        assert!(frames[1] < frames[0] + 60, "{frames:?}");
+    });
+}
+
+#[test]
+fn shards_follow_zones_and_nodes_that_come_and_go_while_they_have_calls() {
+    virtually(|| async {
+        let mut nodes = sharded(9, Vec::new()).await;
+        assert_eq!(shards(&nodes), [[1, 2, 3], [4, 5, 6], [7, 8, 9]]);
+        calls(&nodes, &NINE, 0..90).await;
+        let seat =
+            |id: u64| Seat { zone: Some(name(&format!("z{}", id.div_ceil(3) % 3))), ..Seat::default() };
+        NINE.iter().for_each(|id| nodes.node(*id).take_seat(&seat(*id)));
+        pause(3_000).await;
+        assert_eq!(shards(&nodes), [[1, 4, 7], [2, 5, 8], [3, 6, 9]]);
+        assert_eq!(kept(&nodes), (90, 0));
+        let files = nodes.up[&1].0.disk.list().unwrap();
+        assert!(!files.iter().any(|it| it.name.starts_with("shard-1-")), "{files:?}");
+
+        calls(&nodes, &NINE, 90..180).await;
+        nodes.kill(2);
+        pause(13_000).await;
+        assert_eq!(shards(&nodes), [[1, 4, 7], [3, 6, 9], [1, 5, 8]], "another of its zone helps out");
+        let tenth = nodes.begin(10, |config| (config.joins, config.peers) = (true, Vec::new()));
+        nodes.node(1).join(NodeId(10), peer(10).at).await.unwrap();
+        nodes.up.insert(10, tenth.await.unwrap());
+        pause(250).await;
+        nodes.node(10).take_seat(&seat(10));
+        pause(3_000).await;
+        assert_eq!(shards(&nodes), [[1, 4, 7], [3, 6, 9], [5, 8, 10]]);
+        assert_eq!(read(&nodes, |state| state.usage(&pbx()).concurrent), 180);
+    });
+}
+
+#[test]
+fn calls_of_shards_come_back_from_snapshots_after_a_power_cut() {
+    virtually(|| async {
+        let mut nodes = sharded(6, Vec::new()).await;
+        // So much happens without the third that only a snapshot can bring it up to date.
+        nodes.kill(3);
+        calls(&nodes, &[1, 2], 0..1_300).await;
+        let before = nodes.net.sent(Purpose::Snapshot);
+        nodes.start(3).await;
+        pause(1_000).await;
+        assert!(nodes.net.sent(Purpose::Snapshot) > before);
+        let (in_shard, mut known) = (kept(&nodes).1, 0);
+        nodes.node(3).shards().read(|_, _, copy| known += copy.calls().len());
+        assert!(known == in_shard && in_shard > 1_000, "{known} of {in_shard}");
+
+        (1..=6).for_each(|id| nodes.kill(id));
+        nodes.start_all().await;
+        pause(2_000).await;
+        assert_eq!(kept(&nodes), (1_300, 0));
+        assert_eq!(read(&nodes, |state| state.census().of_tenants(|_| true)), [0, 1_300]);
+        nodes.agree().await;
+    });
+}
+
+#[test]
+fn a_shard_without_a_majority_holds_up_only_the_calls_of_its_dead() {
+    virtually(|| async {
+        let mut nodes = sharded(9, vec![trunk("t", |it| it.settings.limits.concurrent = Some(300))]).await;
+        calls(&nodes, &[7, 8, 9], 0..90).await;
+        let lent = read(&nodes, |state| state.shards().lent(&pbx())) as usize;
+        [8, 9].into_iter().for_each(|id| nodes.kill(id));
+        assert_eq!(ask(&nodes, 7, 87, end(200, 1_800_000_002_000)).await, Said::Done);
+        // Nobody knows what it has spent of its loan.
+        assert_eq!(let_in(&calls(&nodes, &[1, 4, 7], 100..400).await), 300 - 89 - lent);
+        nodes.start(8).await;
+        pause(2_000).await;
+        assert_eq!(let_in(&calls(&nodes, &[1, 4, 7], 400..500).await), lent);
+        assert_eq!(read(&nodes, |state| state.usage(&pbx()).concurrent), 300);
+    });
+}
+
+#[test]
+fn of_a_shard_that_is_lost_its_last_node_brings_the_calls_and_without_one_they_are_written_off() {
+    for (dead, live, written_off) in [(&[8, 9][..], 31, 0), (&[7, 8, 9], 1, 30)] {
+        virtually(|| async {
+            let mut nodes = sharded(9, Vec::new()).await;
+            // The first call is the main group's.
+            calls(&nodes, &[7], 0..1).await;
+            calls(&nodes, &[7, 8, 9], 1..31).await;
+            dead.iter().for_each(|id| nodes.kill(*id));
+            pause(2_000).await;
+            for id in dead {
+                assert_eq!(
+                    nodes.node(1).proposer().ask(Command::Remove(NodeId(*id))).await,
+                    Some(Outcome::Done)
+                );
+            }
+            pause(12_000).await;
+            assert_eq!(kept(&nodes), (live, 0));
+            read(&nodes, |state| {
+                assert!(state.shards().get(ShardId(3)).is_none() && state.is_consistent());
+                assert!(state.calls().all(|it| state.home(it.home).unwrap().holder.is_some()));
+                assert_eq!((state.usage(&pbx()).concurrent as usize, state.shards().lent(&pbx())), (live, 0));
+            });
+            let records = nodes.node(1).cdrs(&CdrFilter::default()).unwrap();
+            let ids: BTreeSet<_> = records.iter().map(|it| it["id"].as_str()).collect();
+            assert_eq!((records.len(), ids.len()), (written_off, written_off));
+            assert!(records.iter().all(|it| it["reason"] == "shard 3 was lost with most of its nodes"));
+        });
+    }
+}
+
+#[test]
+fn the_setting_comes_and_goes_node_by_node_and_calls_stay() {
+    virtually(|| async {
+        let mut nodes = Nodes::found(7, 6).await;
+        nodes.node(1).put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+        for (size, first, expected) in [(3, 0, 2), (0, 60, 0)] {
+            calls(&nodes, &NINE[..6], first..first + 60).await;
+            nodes.shard_size = size;
+            for id in 1..=6 {
+                nodes.kill(id);
+                nodes.start(id).await;
+                pause(2_000).await;
+            }
+            assert_eq!((shards(&nodes).len(), kept(&nodes)), (expected, (first as usize + 60, 0)));
+        }
+    });
+}
