@@ -1,16 +1,18 @@
 //! One Raft group on one node: what the main group and a shard have in common.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
+use std::future::{Future, ready};
 use std::sync::Arc;
 use std::task::Context;
 use std::time::Duration;
 
 use call::NodeId;
 use env::Purpose;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
-use openraft::raft::{ClientWriteResult, TransferLeaderRequest};
+use openraft::raft::{ClientWriteResult, TransferLeaderRequest, VoteRequest};
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Config, ServerState};
 
@@ -70,9 +72,9 @@ impl Group {
         Ok(Group { server: raft.server_metrics(), raft, ambient, exchange, log, inbox, node })
     }
 
-    /// Begins in a group of these voters that has no ticks and no heartbeats: its leader leads until another is told to
-    /// [`succeed`](Group::succeed) it. Each voter founds it alike.
-    pub(crate) async fn start_quiet(mut begin: Beginning, voters: &[NodeId]) -> Result<Group, Stopped> {
+    /// Begins in a group that has no ticks and no heartbeats: its leader leads until another is told to
+    /// [`stand`](Group::stand).
+    pub(crate) async fn start_quiet(mut begin: Beginning) -> Result<Group, Stopped> {
         let config = Config {
             enable_tick: false,
             // How long a vote is waited for, and how long a leader takes entries after a majority has last answered it.
@@ -81,14 +83,30 @@ impl Group {
             ..super::config(begin.detect)
         };
         let first_ticket = begin.chance.next_u64();
-        let group = Group::start(begin, config, first_ticket).await?;
-        if group.log.last().is_none() {
-            let members: BTreeMap<_, _> = voters.iter().map(|it| (it.0, types::Place { at: None })).collect();
-            if let Err(error) = group.scope(group.raft.initialize(members)).await {
-                tracing::debug!(%error, "the others found the shard");
-            }
+        Group::start(begin, config, first_ticket).await
+    }
+
+    /// Stands for election among these voters, or founds their group, once most have answered with a log that is no longer than
+    /// this node's. So whoever lags or is cut off raises no term.
+    pub(crate) async fn stand(self, voters: Vec<NodeId>) {
+        let known = self.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
+        let Ok((vote, last)) = self.scope(known).await else { return };
+        let ask = |voter: &NodeId| {
+            self.exchange.open(voter.0).once(Purpose::Raft, Request::PreVote(VoteRequest::new(vote, last)))
+        };
+        let answers: FuturesUnordered<_> = voters.iter().filter(|it| **it != self.node).map(ask).collect();
+        let willing =
+            answers.filter(|it| ready(matches!(it, Some(Answer::Voted(it)) if it.last_log_id <= last)));
+        let needed = voters.len() / 2;
+        if willing.take(needed).count().await < needed || self.server.borrow_watched().vote != vote {
+            return;
         }
-        Ok(group)
+        let members: BTreeMap<_, _> = voters.iter().map(|it| (it.0, types::Place { at: None })).collect();
+        if last.is_some() {
+            self.succeed().await;
+        } else if let Err(error) = self.scope(self.raft.initialize(members)).await {
+            tracing::debug!(%error, "another node founds the group");
+        }
     }
 
     /// Hands a batch to the log. `told` hears whether it was applied; it was not if this node does not lead.
@@ -188,15 +206,21 @@ impl Group {
         }
     }
 
-    /// Takes a frame that came for this group.
+    /// Takes a frame that came for this group. `doubted` hears that another node thinks of standing.
     pub(crate) fn receive(
         &self,
         answers: &mut PendingAnswers,
         from: NodeId,
         bytes: &[u8],
         cx: &mut Context<'_>,
+        doubted: impl FnOnce(),
     ) -> Option<Received> {
-        self.sort(answers, from, bytes, cx, |request| Box::pin(self.clone().answer(from, request)))
+        self.sort(answers, from, bytes, cx, |request| {
+            if matches!(request, Request::PreVote(_)) {
+                doubted();
+            }
+            Box::pin(self.clone().answer(from, request))
+        })
     }
 
     /// The same, where another answers requests.

@@ -15,10 +15,10 @@ use machine::Instant;
 use super::files::Files;
 use super::{Audience, MainGroup, ShardCommand, ShardId, ShardState};
 use crate::cluster::{OpenError, Seams, chance};
-use crate::command::Stamped;
+use crate::command::{Command, Stamped};
 use crate::log::{Log, LogHealth};
 use crate::outbox::Outbox;
-use crate::proposer::{Pace, Proposer};
+use crate::proposer::{Pace, Proposer, Urgency};
 use crate::raft::{Beginning, Group, Install, RaftError, Received, Replicated, find_snapshot, of_shard};
 use crate::rounds::Rounds;
 use crate::state::SnapshotError;
@@ -54,11 +54,7 @@ struct ShardCopy {
 
 impl Member {
     /// Opens what the disk holds of a shard. It takes no part before [`Member::begin`].
-    pub(super) async fn open(
-        main: Arc<MainGroup>,
-        id: ShardId,
-        voters: &[NodeId],
-    ) -> Result<Member, OpenError> {
+    pub(super) async fn open(main: Arc<MainGroup>, id: ShardId) -> Result<Member, OpenError> {
         let (config, node) = (&main.config, main.config.node);
         let seams = Seams { disk: Arc::new(Files::new(main.seams.disk.clone(), id)), ..main.seams.clone() };
         let mut chance = chance(&seams);
@@ -81,7 +77,7 @@ impl Member {
             replicated,
             place,
         };
-        let group = Group::start_quiet(begin, voters).await.map_err(RaftError::Stopped)?;
+        let group = Group::start_quiet(begin).await.map_err(RaftError::Stopped)?;
         let replica = main.replica.clone();
         let outbox =
             Outbox { proposer, group, rounds: Rounds::new(), time: Arc::new(move |_| replica.time()), seams };
@@ -118,9 +114,9 @@ impl Member {
         let (outbox, mut answers) = (&self.outbox, self.outbox.group.answers());
         let read = poll_fn(|cx| {
             while let Poll::Ready(Some((from, bytes))) = frames.poll_next_unpin(cx) {
-                match of_shard(&bytes)
-                    .and_then(|(_, frame)| outbox.group.receive(&mut answers, from, frame, cx))
-                {
+                match of_shard(&bytes).and_then(|(_, frame)| {
+                    outbox.group.receive(&mut answers, from, frame, cx, || self.probe())
+                }) {
                     Some(Received::Proposed(stamped)) => outbox.take(from, stamped),
                     Some(Received::Refused(incarnation, seq)) => outbox.refused(incarnation, seq),
                     _ => {}
@@ -130,6 +126,13 @@ impl Member {
             Poll::<()>::Pending
         });
         outbox.group.scope(read).await;
+    }
+
+    /// Finds out whether the shard decides. A leader says what is committed only when something is.
+    pub(super) fn probe(&self) {
+        if self.outbox.proposer.backlog().commands == 0 {
+            self.outbox.proposer.tell(Command::Tick, Urgency::Urgent);
+        }
     }
 
     /// When a node was last heard in this shard.

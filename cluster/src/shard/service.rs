@@ -12,7 +12,7 @@ use machine::museum::planted;
 use super::mail::PARCEL_MAX;
 use super::member::{Member, lock};
 use super::router::Router;
-use super::upkeep::Upkeep;
+use super::upkeep::{EarlyFrames, Upkeep};
 use super::{Audience, ShardCommand, ShardId, ShardState, files, next_step};
 use crate::cluster::{Config, Seams};
 use crate::command::Command;
@@ -66,6 +66,7 @@ pub struct Shards {
     router: Arc<Mutex<Router>>,
     /// Those that were read from disk before the node booted.
     opened: Mutex<BTreeMap<ShardId, (Member, Vec<NodeId>)>>,
+    early: Arc<Mutex<EarlyFrames>>,
     upkeep: Mutex<BTreeMap<ShardId, Box<dyn Task>>>,
 }
 
@@ -75,7 +76,7 @@ impl Shards {
         let (main, mut opened) = (Arc::new(main), BTreeMap::new());
         for (id, replicas) in main.named() {
             // One that fails is tried again.
-            if let Ok(member) = Member::open(main.clone(), id, &replicas).await {
+            if let Ok(member) = Member::open(main.clone(), id).await {
                 opened.insert(id, (member, replicas));
             }
         }
@@ -83,7 +84,13 @@ impl Shards {
         if main.config.shard_size > 0 {
             main.audience.attach(&router);
         }
-        Arc::new(Shards { main, router, opened: Mutex::new(opened), upkeep: Mutex::default() })
+        Arc::new(Shards {
+            main,
+            router,
+            opened: Mutex::new(opened),
+            early: Arc::default(),
+            upkeep: Mutex::default(),
+        })
     }
 
     /// Takes part in the shards that name this node, and, while it leads the main group, decides which there are.
@@ -126,7 +133,13 @@ impl Shards {
 
     fn keep(&self, id: ShardId, replicas: Vec<NodeId>, life: Incarnation, opened: Option<Member>) {
         lock(&self.upkeep).entry(id).or_insert_with(|| {
-            let upkeep = Upkeep { main: self.main.clone(), router: self.router.clone(), id, replicas };
+            let upkeep = Upkeep {
+                main: self.main.clone(),
+                router: self.router.clone(),
+                early: self.early.clone(),
+                id,
+                replicas,
+            };
             self.main
                 .seams
                 .spawn
@@ -147,10 +160,12 @@ impl Shards {
         lock(&self.router).members.values().cloned().collect()
     }
 
-    /// A frame has come for a shard. One that this node has not opened yet is asked again.
+    /// A frame has come for a shard.
     pub(crate) fn receive(&self, shard: ShardId, from: NodeId, bytes: Vec<u8>) {
         if let Some(member) = lock(&self.router).members.get(&shard) {
             member.receive(from, bytes);
+        } else {
+            lock(&self.early).insert(from, (shard, bytes));
         }
     }
 

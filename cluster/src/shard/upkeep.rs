@@ -1,5 +1,6 @@
 //! A node's work for one shard, from when the main group names it until the shard is gone.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -13,15 +14,18 @@ use super::mail::PARCEL_MAX;
 use super::member::{Member, lock};
 use super::router::Router;
 use super::{MainGroup, ShardCommand, ShardId, Whole, files};
-use crate::command::Command;
-use crate::proposer::Urgency;
+
 use crate::raft::Leader;
 use crate::state::{LiveCall, Shard, State, is_orphan};
+
+/// The last frame of each node for a shard in which this one took no part yet.
+pub(super) type EarlyFrames = BTreeMap<NodeId, (ShardId, Vec<u8>)>;
 
 /// Keeps a shard on this node.
 pub(super) struct Upkeep {
     pub(super) main: Arc<MainGroup>,
     pub(super) router: Arc<Mutex<Router>>,
+    pub(super) early: Arc<Mutex<EarlyFrames>>,
     pub(super) id: ShardId,
     pub(super) replicas: Vec<NodeId>,
 }
@@ -33,6 +37,9 @@ impl Upkeep {
         if let Some(member) = member.map(Arc::new) {
             member.begin(life);
             lock(&self.router).members.insert(self.id, member.clone());
+            for (from, (_, bytes)) in lock(&self.early).extract_if(.., |_, (shard, _)| *shard == self.id) {
+                member.receive(from, bytes);
+            }
             self.serve(&member).await;
             {
                 let mut router = lock(&self.router);
@@ -53,7 +60,7 @@ impl Upkeep {
     async fn open(&self) -> Option<Member> {
         for tries in 0u64.. {
             self.look(|_| ())?;
-            match Member::open(self.main.clone(), self.id, &self.replicas).await {
+            match Member::open(self.main.clone(), self.id).await {
                 Ok(member) => return Some(member),
                 Err(error) if tries == OPEN_TRIES => {
                     tracing::error!(shard = %self.id, %error, "this node can't keep a shard: another takes its place");
@@ -72,8 +79,10 @@ impl Upkeep {
         let (mut courier, mut elector) =
             (Courier::default(), Elector::new(config.detect, place as u32, main.now()));
         let (mut chores_due, mut snapshot_at, mut linked) = (Instant::ZERO, 0, 0);
-        // A leader says what is committed only when something is.
-        member.outbox.proposer.tell(Command::Tick, Urgency::Urgent);
+        member.probe();
+        if place == 0 && member.log.last().is_none() {
+            self.stand(member);
+        }
         while let Some((is_closing, is_lost)) = self.look(|it| (it.is_closing, it.lost_at.is_some())) {
             let (woken, now) = (main.audience.woken(), main.now());
             courier.round(now, main, member);
@@ -88,7 +97,7 @@ impl Upkeep {
             if elector.stands(now, term, self.sight(now, leader, member))
                 && !planted("shard-keeps-its-leader")
             {
-                main.at_most(config.detect, group.succeed()).await;
+                self.stand(member);
             }
             if now >= chores_due {
                 chores_due = now.next_beat(CHORES);
@@ -114,6 +123,13 @@ impl Upkeep {
             }
             main.at_most(now.next_beat(BEAT).since(main.now()), woken).await;
         }
+    }
+
+    fn stand(&self, member: &Member) {
+        let (main, stand) = (self.main.clone(), member.outbox.group.clone().stand(self.replicas.clone()));
+        member
+            .outbox
+            .spawn("shard election", async move { main.at_most(main.config.detect * 4, stand).await });
     }
 
     fn sight(&self, now: Instant, leader: Leader, member: &Member) -> Sight {
