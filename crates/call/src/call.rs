@@ -520,6 +520,7 @@ impl Call {
             Phase::Ringing { cancelled, .. } if call.identity.is_stranded(record) => {
                 call.media.find_ports(&call.identity, ports);
                 let _ = call.setup.restore(&call.identity, &mut call.media, record);
+                call.media.pass_versions(record, time);
                 call.restore_stranded(now, wall, record, *cancelled);
             }
             Phase::Ringing { early, cancelled } => {
@@ -528,12 +529,14 @@ impl Call {
                     ports.keep(known);
                 }
                 call.restore_ringing((now, wall, time), record, early, *cancelled);
+                call.media.pass_versions(record, time);
                 call.queue.keep_ringing(now, &call.identity, time.since(record.moments.attempt));
             }
             Phase::Answered { confirm, acked } => {
                 let others = call.media.find_ports(&call.identity, ports);
                 let lasted = time.since(record.moments.answered);
                 call.dialogs.restore(now, &mut call.identity, &mut call.media, time, record, confirm);
+                call.media.pass_versions(record, time);
                 call.identity.vouch_again(record);
                 call.restore_answered((now, wall), record, confirm, (*acked, lasted), others);
                 let mut attendant = Attendant { call: &mut call, now, wall };
@@ -575,6 +578,9 @@ impl Call {
             self.start_attempt(now, wall, target);
         }
         self.setup.restore_early(now, &self.identity, &mut self.media, &mut self.dialogs, early);
+        if record.is_described_once(self.identity.context.epoch) {
+            self.media.recall_first(&self.identity);
+        }
         let described = self.media.early.iter().rfind(|session| !session.callee.is_empty());
         let attempt = self.setup.attempt();
         if let (Some(index), Some(flow)) = (described.map(|it| it.index), attempt.and_then(|it| it.flow)) {
@@ -598,8 +604,6 @@ impl Call {
         ports: bool,
     ) {
         self.queue.stage = Stage::Answered;
-        // What a predecessor said last need not be on record.
-        [Side::Ingress, Side::Egress].into_iter().for_each(|side| self.media.pass_versions(side, lasted));
         let strays = self.dialogs.find_strays(&self.identity, &mut self.media);
         let max = record.admit.plan.max_duration;
         if !max.is_zero() {

@@ -221,6 +221,7 @@ impl EarlyOffers<'_> {
         if planted("early-update-unnoticed") {
             return;
         }
+        self.media.keep_both_ends(fork);
         self.media.change_session(fork, |session| {
             let (said, told) = match side {
                 Side::Ingress => (&mut session.caller, &mut session.to_caller),

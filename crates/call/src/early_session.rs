@@ -57,11 +57,30 @@ impl Media {
         }
         let theirs = Bytes::copy_from_slice(theirs);
         let Some(theirs) = self.fit(&self.callee_got(early.index), theirs) else { return false };
+        // After a reliable answer the caller ignores further descriptions (RFC 3261 §13.2.1).
+        if early.meaning != Meaning::Repeated && known.is_some_and(|session| !session.callee.is_empty()) {
+            self.keep_both_ends(early.index);
+        }
         self.change_session(early.index, |session| {
             session.callee = theirs;
             session.to_caller = Bytes::new();
         });
         true
+    }
+
+    /// A session has changed. Its record holds both ends from here on: by that a successor knows that it is not the first.
+    pub fn keep_both_ends(&mut self, index: usize) {
+        let caller = self.caller_says(index);
+        self.change_session(index, |session| session.caller = caller);
+    }
+
+    /// At a successor: writes the caller's first description as its predecessor did, since the 2xx repeats the very same
+    /// (RFC 3261 §13.2.1).
+    pub fn recall_first(&mut self, identity: &Identity) {
+        let first = self.early.iter().find(|session| !session.callee.is_empty() && !session.renewed);
+        if let Some(index) = first.map(|session| session.index) {
+            self.early_body(identity, index);
+        }
     }
 
     /// The callee's description as the caller gets it while it rings.
@@ -163,7 +182,7 @@ pub(crate) struct EarlySession {
     pub callee: Bytes,
     /// What the caller got of that.
     pub to_caller: Bytes,
-    /// What the caller says, where that is not in its INVITE.
+    /// What the caller says, where that is not in its INVITE or the session has changed.
     pub caller: Bytes,
     /// What the callee got, where that is not in its INVITE.
     pub to_callee: Bytes,
@@ -188,7 +207,7 @@ pub(crate) struct Agreed {
 }
 
 impl EarlySession {
-    /// As a record holds it: the callee's description, and behind it the caller's where that is not in its INVITE.
+    /// As a record holds it: the callee's description, and behind it the caller's where the session has that.
     /// Descriptions may stand one behind the other, each beginning with its `v=` (RFC 2327 §6).
     pub fn recorded(&self) -> Option<Bytes> {
         match (&self.callee, &self.caller) {

@@ -214,6 +214,19 @@ impl CallRecord {
         matches!(&self.phase, Phase::Answered { confirm, .. } if confirm.egress.flow.is_ours())
     }
 
+    /// Whether one early dialog alone has a description, and the caller can have heard none before it: not of an earlier
+    /// attempt, and not from a successor before that of `epoch`.
+    pub(crate) fn is_described_once(&self, epoch: Epoch) -> bool {
+        let (Phase::Ringing { early, .. }, [before @ .., current]) = (&self.phase, &self.attempts[..]) else {
+            return false;
+        };
+        let rang_before = !before.is_empty() && self.ringing_at.is_some_and(|at| at <= current.started_at);
+        // An attempt that was lost with its home ends so.
+        let may_be_adopted = before.iter().any(|tried| tried.ended.is_some_and(|end| end.status == 503));
+        let described = early.iter().filter(|progress| progress.sdp.is_some()).count();
+        described == 1 && !rang_before && !may_be_adopted && epoch.0 <= self.epoch.0 + 1
+    }
+
     /// Whether the current attempt goes in clear to a target that refused RTP/SAVP.
     pub(crate) fn asks_in_clear(&self) -> bool {
         let [.., before, current] = &self.attempts[..] else { return false };

@@ -1,10 +1,10 @@
 //! Session descriptions as they pass (RFC 3264), and what the relay is told of them.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use bytes::Bytes;
 use env::{RelayEntry, RelayKind, RelayRemote, RelaySide, SideConfig, SrtpMark, Tap};
+use machine::ClusterTime;
 use sdp::{Anchor, Codecs, Direction, Origin, Rewrite, RewriteError, Session, Streams};
 use sip::{Message, OwnedMessage};
 use smallvec::SmallVec;
@@ -17,6 +17,7 @@ use crate::digits::{Events, conversion, events_heard, has_digits, takes_events, 
 use crate::early_session::EarlySession;
 use crate::identity::Identity;
 use crate::io::{Output, RelayChange, TakePorts};
+use crate::live::CallRecord;
 use crate::ports::{STREAMS_MAX, ranges};
 use crate::queue::{Queue, Stage, Waiting};
 use crate::record::{CallCommand, Change, Confirm, Flow, LegQuality, LegState, Mark, Ports, Rehome, Side};
@@ -76,6 +77,8 @@ pub(crate) struct Described {
 
 /// More descriptions than any callee sends while it rings.
 const UNKNOWN_VERSIONS: u64 = 64;
+/// More milliseconds than a callee rings; those of 200 attempts fit into 31 bits.
+const VERSIONS_OF_AN_ATTEMPT: u64 = 10_000_000;
 
 impl Media {
     /// The caller's INVITE describes its media, and came along this flow.
@@ -163,10 +166,15 @@ impl Media {
         }
     }
 
-    /// What predecessors said and nobody recorded had versions, too: they rise with the time since the answer.
-    pub fn pass_versions(&mut self, side: Side, lasted: Duration) {
-        let version = self.versions.of_mut(side);
-        *version = (*version).max(u64::try_from(lasted.as_millis()).unwrap_or_default());
+    /// What predecessors said and nobody recorded had versions, too: they rise with the time since the attempt began. The
+    /// caller's go on over all attempts. A callee's stay until it has described its media: its INVITE may go out again as it was.
+    pub fn pass_versions(&mut self, record: &CallRecord, time: ClusterTime) {
+        let passed = u64::try_from(time.since(record.moments.attempt).as_millis()).unwrap_or_default();
+        let before = u64::from(record.attempt) * VERSIONS_OF_AN_ATTEMPT;
+        self.versions.ingress = self.versions.ingress.max(before + passed);
+        if self.agreed.is_some() || self.early.iter().any(|session| !session.callee.is_empty()) {
+            self.versions.egress = self.versions.egress.max(passed);
+        }
     }
 
     /// A side's session begins anew.

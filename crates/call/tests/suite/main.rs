@@ -23,4 +23,5 @@ mod t50_overdue;
 mod t50_rehome;
 mod t50_streams;
 mod t50_takeover;
+mod t50_versions;
 mod t60_random;
