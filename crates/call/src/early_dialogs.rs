@@ -2,7 +2,7 @@
 //! of it.
 
 use dialog::{Dialog, Forks};
-use sip::Message;
+use sip::{Message, Method};
 
 use crate::record::Side;
 
@@ -38,6 +38,16 @@ impl EarlyDialogs {
         if let Some(caller) = self.mirrors.get_mut(index).filter(|_| is_answered) {
             caller.was_answered();
         }
+    }
+
+    /// Whether the caller's PRACK is for an 18x before the last. A record has the last number alone, so that a successor
+    /// can't know which of them waits for its PRACK (RFC 3262 §3).
+    pub fn is_overtaken(&self, prack: &Message<'_>) -> bool {
+        let caller = self.mirrors.iter().find(|dialog| dialog.owns(prack)).map(Dialog::state);
+        caller.zip(prack.rack().ok().flatten()).is_some_and(|(state, rack)| {
+            (rack.cseq, rack.method) == (state.invite_cseq, Method::Invite)
+                && rack.rseq < state.provisional.sent
+        })
     }
 
     /// RFC 3262 §3: no 2xx before the PRACK of a reliable 18x that carried a description.

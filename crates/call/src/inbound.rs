@@ -550,6 +550,13 @@ impl Call {
             let meaning = dialog.meaning(&view);
             (dialog.receive_request(&view, !body.is_empty(), draw), meaning)
         });
+        let is_inherited = side == Side::Ingress && self.media.resumed && body.is_empty();
+        let received = match received {
+            Err(Reject::NoSuchProvisional) if is_inherited && self.dialogs.early.is_overtaken(&view) => {
+                Ok(Received::Other)
+            }
+            received => received,
+        };
         let is_served = self.identity.is_served(side, &view);
         let index = self.dialogs.exchanges.open(self.identity.times(), message, key, flow, side);
         self.dialogs.exchanges.keep_from_dialog(index, received.is_err());

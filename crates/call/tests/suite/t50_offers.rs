@@ -245,3 +245,23 @@ fn a_prack_that_nobody_waits_for_ends_no_call() {
     w.expect_silence();
     hear_each_other(&w);
 }
+
+/// RFC 3262 §3: 200 for the PRACK of an 18x that waits for one, 481 for any other. The record has the last number alone.
+#[test]
+fn the_prack_of_a_first_18x_is_taken_by_a_successor_that_knows_of_the_second() {
+    for (rack, status) in [("8 1 INVITE", 200), ("10 1 INVITE", 481), ("8 2 INVITE", 481), ("8 1 BYE", 481)] {
+        let (mut w, asked) = calling(OFFER, "Supported: 100rel\r\n");
+        let first = RELIABLE.replace("RSeq: 9", "RSeq: 8");
+        w.receive(CALLEE, &response(&asked, "180 Ringing", "b1", &first, ""));
+        w.commit_all();
+        let rung = w.expect(CALLEE, "PRACK");
+        w.receive(CALLEE, &response(&rung, "200 OK", "", "", ""));
+        let ringing = w.expect(CALLER, "SIP/2.0 180");
+        w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER));
+        w.take_over_after(1);
+        settled(&mut w);
+        w.receive(CALLER, &prack(&ringing, 2, "").replace("8 1 INVITE", rack));
+        assert_eq!(w.expect(CALLER, &format!("SIP/2.0 {status}")).get("CSeq"), "2 PRACK");
+        is_answered(&mut w, &asked);
+    }
+}
