@@ -442,7 +442,7 @@ impl Call {
 
     /// Asks the relay for its last figures, or goes on at once where there is none.
     pub(crate) fn begin_end(&mut self, now: Instant) {
-        let relayed = self.media.installed && self.media.ports.is_some();
+        let relayed = self.media.installed && self.media.holds_ports();
         self.media.release_media(&mut self.queue);
         if relayed {
             self.queue.timers.set(CallTimer::Unmeasured, now + MEASURED_WITHIN);

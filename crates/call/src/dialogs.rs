@@ -613,7 +613,7 @@ impl Dialogs {
     ) {
         let agreed = media.agreed.as_ref().map(|agreed| &agreed.egress);
         let is_unknown = agreed.is_some_and(|media| media.theirs.is_empty() && !media.ours.is_empty());
-        if is_unknown && media.ports.is_some() && identity.may_reinvite(Side::Egress) {
+        if is_unknown && media.holds_ports() && identity.may_reinvite(Side::Egress) {
             self.refresh(now, identity, queue, media, Side::Egress, RefreshBy::Invite);
         }
     }

@@ -712,7 +712,8 @@ impl Call {
             (Some(legs), _) => Some(legs.ingress.flow.local),
             (None, invitation) => invitation.as_ref().map(|invitation| invitation.flow.local),
         };
-        let (Some(more), Some(local), Some(ports)) = (more, local, self.media.ports.as_mut()) else {
+        let ports = self.media.ports.as_mut().filter(|_| !self.media.released);
+        let (Some(more), Some(local), Some(ports)) = (more, local, ports) else {
             return self.hear_held(now, wall);
         };
         ports.ingress.extend(more.ingress);

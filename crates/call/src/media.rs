@@ -38,6 +38,8 @@ pub(crate) struct Media {
     pub origins: Sides<Option<IpAddr>>,
     /// Whether the relay has entries of ours.
     pub installed: bool,
+    /// Whether the ports are given back. Their numbers stay: what is said while the call ends is of our session, too.
+    pub released: bool,
     /// Whether media may be secured.
     pub secures: bool,
     /// Whether a side's signalling is under TLS: keys are told there alone.
@@ -325,7 +327,7 @@ impl Media {
         flows: Sides<Flow>,
         answered: bool,
     ) {
-        let Some(ports) = self.ports.as_ref() else { return };
+        let Some(ports) = self.ports.as_ref().filter(|_| !self.released) else { return };
         self.converts = false;
         let (near, far) = (Session::parse(theirs.ingress).ok(), Session::parse(theirs.egress).ok());
         for (index, (in_port, out_port)) in ports.ingress.iter().zip(&ports.egress).enumerate() {
@@ -367,9 +369,15 @@ impl Media {
         }
     }
 
+    /// Whether it has ports, and has not given them back.
+    pub fn holds_ports(&self) -> bool {
+        self.ports.is_some() && !self.released
+    }
+
     /// Takes everything off the relay; what it measured comes back at once as `Input::Quality`.
     pub fn release_media(&mut self, queue: &mut Queue) {
-        if self.ports.take().is_some() {
+        if self.holds_ports() {
+            self.released = true;
             queue.outputs.push_back(Output::Relay(RelayChange::Remove));
         }
     }

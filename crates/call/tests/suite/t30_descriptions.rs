@@ -480,3 +480,21 @@ fn silence_is_reported_as_the_trunk_of_the_call_wants() {
         assert_eq!(w.entry.as_ref().unwrap().silence, expected.map(Duration::from_secs));
     }
 }
+
+/// RFC 3264 §8: the caller knows one session, ours, to the end. The callee's own description is not for its eyes.
+#[test]
+fn an_answer_that_crosses_the_bye_is_still_one_of_ours() {
+    let mut w = World::new();
+    let (_, ok) = connected(&mut w);
+    w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &format!("{OFFER}a=sendonly\r\n")));
+    w.commit_all();
+    let asked = w.take("INVITE").pop().expect("the callee is asked");
+    w.unmeasured = true; // The end waits for the relay's figures.
+    w.receive(CALLER, &from_caller(&ok, "BYE", 3, ""));
+    w.receive(CALLEE, &response(&asked, "200 OK", "", CONTACT, &format!("{ANSWER}a=recvonly\r\n")));
+    w.commit_all();
+    let body =
+        w.take("SIP/2.0 200").iter().find(|it| it.get("CSeq") == "2 INVITE").expect("its answer").body();
+    assert!(body.contains(" 2 IN IP4 203.0.113.1\r\n") && !body.contains("198.51.100.1"), "{body}");
+    assert_eq!(w.relay.last().map(String::as_str), Some("remove"));
+}
