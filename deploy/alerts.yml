@@ -8,6 +8,11 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: nodes of the cluster have different states"
+      - alert: BanyanShardWithoutMajority
+        expr: banyan_shards_without_majority > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: most nodes of a shard are down, and their calls wait for them"
       - alert: BanyanLacks
         expr: banyan_supply_level >= 2
         labels: { severity: page }

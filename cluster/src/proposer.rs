@@ -77,7 +77,7 @@ struct Shared {
     pace: Pace,
     wake: Notify,
     /// How long batches took from their first sending to `apply`; their commands stand in for bytes.
-    commits: SyncMetrics,
+    commits: Arc<SyncMetrics>,
     stream: Mutex<Stream>,
 }
 
@@ -123,6 +123,15 @@ pub(crate) enum Step {
 
 impl Proposer {
     pub(crate) fn new(clock: Arc<dyn Clock>, pace: Pace, node: NodeId) -> Proposer {
+        Proposer::counting_in(Arc::default(), clock, pace, node)
+    }
+
+    /// Another stream of the same node, whose commits are counted with these.
+    pub(crate) fn beside(&self, pace: Pace) -> Proposer {
+        Proposer::counting_in(self.shared.commits.clone(), self.shared.clock.clone(), pace, self.lock().node)
+    }
+
+    fn counting_in(commits: Arc<SyncMetrics>, clock: Arc<dyn Clock>, pace: Pace, node: NodeId) -> Proposer {
         let stream = Stream {
             shard: ShardId::MAIN,
             node,
@@ -138,7 +147,7 @@ impl Proposer {
             rate: (Instant::ZERO, 0, 0),
             fenced: false,
         };
-        let (wake, commits, stream) = (Notify::new(), SyncMetrics::default(), Mutex::new(stream));
+        let (wake, stream) = (Notify::new(), Mutex::new(stream));
         Proposer { shared: Arc::new(Shared { clock, pace, wake, commits, stream }) }
     }
 

@@ -83,7 +83,7 @@ impl Group {
             ..super::config(begin.detect)
         };
         let first_ticket = begin.chance.next_u64();
-        Group::start(begin, config, first_ticket).await
+        Group::start(begin, config, first_ticket).await.inspect(|it| it.exchange.followers.be_thrifty())
     }
 
     /// Stands for election among these voters, or founds their group, once most have answered with a log that is no longer than

@@ -62,8 +62,7 @@ impl Member {
         let log = log.await.map_err(RaftError::Log)?;
         let (state, place) = find_snapshot(&*seams.disk, ShardState::from_snapshot)?;
         // No heartbeat makes up for a lost word of a commit.
-        let pace = Pace { resend: config.detect / 2, ..config.pace };
-        let proposer = Proposer::new(seams.clock.clone(), pace, node);
+        let proposer = main.proposer.beside(Pace { resend: config.detect / 2, ..config.pace });
         let (state, applied, audience) = (Mutex::new(state), AtomicU64::new(0), main.audience.clone());
         let copy = Arc::new(ShardCopy { node, state, applied, proposer: proposer.clone(), audience });
         let (detect, replicated) = (config.detect, copy.clone());

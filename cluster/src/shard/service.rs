@@ -118,6 +118,8 @@ impl Shards {
             if may_wish && !std::mem::replace(&mut has_wished, true) {
                 main.tell(ShardCommand::Wish(size));
             }
+            // The work for a shard that is gone ends by itself.
+            lock(&self.upkeep).retain(|id, _| main.replica.read(|state| state.shards().get(*id).is_some()));
             main.named().into_iter().for_each(|(id, replicas)| self.keep(id, replicas, life, None));
             lock(&self.router).retry();
             let (leads, now) = (main.group.leader().0 == Leader::Me, main.replica.time());
@@ -165,7 +167,9 @@ impl Shards {
         if let Some(member) = lock(&self.router).members.get(&shard) {
             member.receive(from, bytes);
         } else {
-            lock(&self.early).insert(from, (shard, bytes));
+            let mut early = lock(&self.early);
+if early.len() == EARLY_MAX { early.remove(0); }
+early.push((shard, from, bytes));
         }
     }
 
@@ -287,6 +291,7 @@ impl Shards {
     }
 }
 
+const EARLY_MAX: usize = 32;
 const POLL: Duration = Duration::from_millis(5);
 const PLAN_EVERY: Duration = Duration::from_millis(200);
 /// For so many times `cluster.detect` a home waits for its calls.

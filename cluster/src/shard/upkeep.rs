@@ -1,6 +1,6 @@
 //! A node's work for one shard, from when the main group names it until the shard is gone.
 
-use std::collections::BTreeMap;
+
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use super::{MainGroup, ShardCommand, ShardId, Whole, files};
 use crate::raft::Leader;
 use crate::state::{LiveCall, Shard, State, is_orphan};
 
-/// The last frame of each node for a shard in which this one took no part yet.
-pub(super) type EarlyFrames = BTreeMap<NodeId, (ShardId, Vec<u8>)>;
+/// The last frames for shards in which this node took no part yet. Their senders would wait long for an answer.
+pub(super) type EarlyFrames = Vec<(ShardId, NodeId, Vec<u8>)>;
 
 /// Keeps a shard on this node.
 pub(super) struct Upkeep {
@@ -37,7 +37,7 @@ impl Upkeep {
         if let Some(member) = member.map(Arc::new) {
             member.begin(life);
             lock(&self.router).members.insert(self.id, member.clone());
-            for (from, (_, bytes)) in lock(&self.early).extract_if(.., |_, (shard, _)| *shard == self.id) {
+            for (_, from, bytes) in lock(&self.early).extract_if(.., |(shard, ..)| *shard == self.id) {
                 member.receive(from, bytes);
             }
             self.serve(&member).await;

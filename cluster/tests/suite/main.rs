@@ -9,6 +9,7 @@ mod certificate;
 mod crash;
 mod enrolments;
 mod golden;
+mod handover;
 mod health;
 mod homes;
 mod leases;

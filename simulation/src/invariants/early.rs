@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::Phase;
+use call::{CallRecord, Phase};
 
 use machine::Instant;
 use node::NodeHandle;
@@ -98,7 +98,11 @@ impl Promise {
 
 /// What a node's copy of the main group has of a call, or else the shard of whoever carries it.
 fn known(node: &NodeHandle, nodes: &[NodeHandle], number: u32) -> Known {
-    let in_shard = || nodes.iter().flat_map(in_shards).find(|it| number_of(it) == Some(number));
+    let is_current = |it: &CallRecord| {
+        node.cluster().read(|state| state.home(it.home).is_some_and(|home| home.epoch <= it.epoch))
+    };
+    let in_shard =
+        || nodes.iter().flat_map(in_shards).find(|it| number_of(it) == Some(number) && is_current(it));
     let Some(record) = node.cluster().read(|state| record_of(state, number).cloned()).or_else(in_shard)
     else {
         return Known::Nothing;

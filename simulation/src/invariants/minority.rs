@@ -10,6 +10,7 @@ use machine::Instant;
 
 use super::{Invariant, Sent, View};
 use crate::fault::Effects;
+use crate::plan::CALM;
 
 /// I-33 on the wire.
 #[derive(Debug)]
@@ -62,6 +63,12 @@ impl Invariant for MuteMinority {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
+        // Where all run and hear each other nobody is cut off, whoever votes.
+        let is_everybody = self.voters.len() == view.up.len()
+            && self.voters.values().flatten().all(|it| view.up.contains(it));
+        if view.at > CALM && self.since.is_empty() && is_everybody {
+            return None;
+        }
         // A change of members counts from when it is in a log, and need move no copy.
         for node in view.nodes {
             let members = node.cluster().status().members;

@@ -191,7 +191,8 @@ impl Invariant for Rehomed {
         }
 
         let serves = |node: &NodeHandle, machine: u64| {
-            node.addresses().iter().any(|(_, at)| node_at(at.ip()) == Some(machine))
+            node_at(node.config().media) == Some(machine)
+                && node.addresses().iter().any(|(_, at)| node_at(at.ip()) == Some(machine))
         };
         let takes = |machine: &u64| {
             let here = view.nodes.iter().find(|node| serves(node, *machine));

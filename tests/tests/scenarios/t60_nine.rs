@@ -1,8 +1,9 @@
-//! Nine nodes. Two die at once, the one that leads among them, then a third: no call is lost, and a tenth takes its share. Nor is one
+//! Nine nodes. Two of different shards die at once, the one that leads among them, then a third: no call is lost, and a tenth takes its share. Nor is one
 //! when a zone of three goes dark.
 
 use std::time::Duration;
 
+use serde_json::Value;
 use tests::crowd::Crowd;
 use tests::trio::{Setup, Trio, items};
 use tests::{length, wait};
@@ -16,12 +17,15 @@ const PATIENCE: Duration = Duration::from_secs(60);
 fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
     let (each, hold) = length((20, 58), (200, 90));
     let crowd = Crowd { homes: NODES, each, rate: 10.0, hold: Duration::from_secs(hold) };
-    let setup = Setup { founders: NODES, homes: NODES, detect: DETECT, ..Setup::default() };
+    let setup = Setup { founders: NODES, homes: NODES, detect: DETECT, shard_size: 3, ..Setup::default() };
     let mut cluster = Trio::start(&setup, |trio| crowd.resources(trio));
     await_five_votes(&cluster);
     let calls = crowd.call(&cluster);
 
     let leader = cluster.await_leader();
+    wait::until("shards keep most calls", PATIENCE, || {
+        cluster.node(leader).metric("banyan_shard_calls") > Some(crowd.size() as f64 / 2.0)
+    });
     let second = voter_besides(&cluster, leader);
     for node in [leader, second] {
         cluster.node_mut(node).kill();
@@ -39,6 +43,7 @@ fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
     cluster.ordered(asked, &["join", &format!("{}@{at}", NODES + 1)]);
     cluster.node_mut(NODES + 1).wait_ready();
     cluster.spread();
+    cluster.await_shards();
     calls.all_complete(&cluster);
     cluster.assert_no_panic();
 }
@@ -82,10 +87,14 @@ fn await_five_votes(cluster: &Trio) {
     });
 }
 
-/// A running node that votes and is not this one.
+/// A running node that votes and is not of the shard that this one uses, once all shards have their nodes.
 fn voter_besides(cluster: &Trio, leader: u8) -> u8 {
     let rows = items(cluster.node(leader), "nodes");
-    let is_other = |id: u64| cluster.running().any(|node| u64::from(node.id()) == id && node.id() != leader);
+    let has = |list: &Value, id: u64| list.as_array().is_some_and(|it| it.contains(&id.into()));
+    let own =
+        cluster.await_shards().into_iter().find(|it| has(&it["users"], leader.into())).expect("it has one");
+    let is_other =
+        |id: u64| cluster.running().any(|node| u64::from(node.id()) == id) && !has(&own["nodes"], id);
     let mut voters = rows.iter().filter(|row| row["voter"] == true).filter_map(|row| row["id"].as_u64());
     voters.find(|id| is_other(*id)).and_then(|id| u8::try_from(id).ok()).expect("five vote")
 }

@@ -22,7 +22,7 @@ use crate::t30_identity::{Call, bind, line, receive};
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Keys whose two values another test has, by its name.
-const ELSEWHERE: [(&str, &[&str], &str); 22] = [
+const ELSEWHERE: [(&str, &[&str], &str); 23] = [
     ("[node]", &["zone"], "t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices"),
     ("[node]", &["weight"], "t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up"),
     ("[node]", &["threads"], "t60_calls_are_shared_among_as_many_threads_as_the_node_file_says"),
@@ -45,6 +45,11 @@ const ELSEWHERE: [(&str, &[&str], &str); 22] = [
     ("[cluster]", &["listen", "peers"], "t20_a_node_joins_takes_its_share_and_goes_without_a_trace"),
     ("[cluster]", &["secret_file"], "t21_a_stranger_and_an_id_that_is_taken_are_told_apart"),
     ("[cluster]", &["certificate", "key", "ca", "detect"], "t60_nodes_know_each_other_by_certificates"),
+    (
+        "[cluster]",
+        &["shard_size"],
+        "t60_calls_of_a_shard_are_counted_and_listed_everywhere_and_outlive_their_node",
+    ),
     ("[cluster]", &["on_quorum_loss"], "t20_without_a_majority_kept_calls_of_a_nodes_own_address_go_on"),
     (
         "[[home]]",

@@ -1,0 +1,160 @@
+//! The main group's state and a shard's, with the mail carried by hand: what crosses on the way, and what is stored.
+
+use call::{CallCommand, Change, Count, Mark, NodeId, Outcome as Said, Side};
+use cluster::shard::{ShardCommand, ShardId, ShardState, Whole};
+use cluster::{Command, Outcome, State, Verdict};
+use trunk::Scope;
+
+use crate::support::{Bench, admit, confirm, end, gateway, name, trunk};
+
+const SHARD: ShardId = ShardId(1);
+
+/// A node with a shard. Its first call, number 1, is the main group's, and has brought about a loan.
+struct Pair {
+    main: Bench,
+    shard: ShardState,
+    seq: u64,
+}
+
+impl Pair {
+    fn new() -> Pair {
+        let mut pair = Pair { main: Bench::new(), shard: ShardState::default(), seq: 0 };
+        pair.main.put(vec![trunk("t", |_| ()), gateway("g", None)]);
+        pair.tell(ShardCommand::Wish(3));
+        pair.tell(ShardCommand::Found { replicas: vec![NodeId(1)], users: vec![NodeId(1)] });
+        assert_eq!(pair.main.call(1, asks(1)), Said::Target(0));
+        pair.carry();
+        pair
+    }
+
+    fn tell(&mut self, command: ShardCommand) {
+        self.main.apply(vec![Command::Shard(Box::new(command))]);
+    }
+
+    fn apply(&mut self, command: Command) -> Outcome {
+        self.seq += 1;
+        let mut stamped = self.main.stamped(self.seq, vec![command]);
+        stamped.batch.shard = SHARD.0;
+        let Verdict::Applied(mut outcomes) = self.shard.apply(&stamped, &mut Vec::new()) else {
+            panic!("it is new")
+        };
+        assert_eq!(self.shard.apply(&stamped, &mut Vec::new()), Verdict::Repeated);
+        outcomes.remove(0)
+    }
+
+    /// The shard applies a command of a call.
+    fn call(&mut self, number: u64, command: CallCommand) -> Outcome {
+        self.apply(Command::Call {
+            call: self.main.id(number),
+            home: self.main.home,
+            epoch: self.main.epoch,
+            command,
+        })
+    }
+
+    fn order(&mut self) {
+        self.apply(Command::Orders(Box::new(self.main.state.shards().get(SHARD).unwrap().orders(0))));
+    }
+
+    /// News go there, and orders come back.
+    fn carry(&mut self) {
+        self.tell(ShardCommand::News(SHARD, self.shard.news(0)));
+        self.order();
+        assert!(self.main.state.is_consistent());
+    }
+
+    /// The trunk's slots and calls of the day, all records, and the calls in the shard.
+    fn counts(&self) -> (u32, u32, u64, usize) {
+        let usage = self.main.state.usage(&Scope::Trunk(name("t")));
+        (usage.concurrent, usage.day, self.main.state.cdrs_made(), self.shard.calls().len())
+    }
+}
+
+fn asks(number: u64) -> CallCommand {
+    CallCommand::Admit(admit(number, "t", &["g"]).into())
+}
+
+#[test]
+fn a_call_that_both_groups_let_in_counts_once_whichever_is_heard_first() {
+    for is_shard_first in [true, false] {
+        let mut pair = Pair::new();
+        assert_eq!(pair.call(2, asks(2)), Outcome::Call(Said::Target(0)));
+        if is_shard_first {
+            pair.carry();
+        }
+        pair.tell(ShardCommand::Withdraw(SHARD, pair.main.id(2)));
+        assert_eq!(pair.main.call(2, asks(2)), Said::Target(0));
+        pair.carry();
+        assert_eq!(pair.counts(), (2, 2, 0, 0));
+    }
+}
+
+#[test]
+fn a_call_that_both_groups_end_leaves_one_record_whichever_is_heard_first() {
+    for (is_shard_first, said) in [(true, Said::Stale), (false, Said::Done)] {
+        let mut pair = Pair::new();
+        pair.call(2, asks(2));
+        pair.carry();
+        let known = Whole(pair.shard.call(pair.main.id(2)).unwrap().clone());
+        pair.call(2, end(487, 0));
+        if is_shard_first {
+            pair.carry();
+        }
+        pair.tell(ShardCommand::Fetch(vec![known]));
+        assert_eq!(pair.main.call(2, end(487, 0)), said);
+        pair.carry();
+        assert_eq!(pair.counts(), (1, 2, 1, 0));
+    }
+}
+
+#[test]
+fn an_invite_that_reaches_two_groups_at_once_is_two_calls_and_its_copies_find_the_first() {
+    let mut pair = Pair::new();
+    pair.call(2, asks(9));
+    assert_eq!(pair.call(3, asks(9)), Outcome::Elsewhere, "one shard knows its own");
+    assert_eq!(pair.main.call(4, asks(9)), Said::Target(0));
+    pair.carry();
+    pair.call(2, end(487, 0));
+    pair.carry();
+    assert_eq!(pair.main.call(5, asks(9)), Said::Duplicate(pair.main.id(4)));
+    assert_eq!(pair.counts(), (2, 3, 1, 0));
+}
+
+#[test]
+fn a_shard_hands_over_what_a_former_holder_had_and_both_states_are_stored_whole() {
+    let mut pair = Pair::new();
+    let mark = Mark { side: Side::Egress, stream: 0, count: Count::Control, value: 4 };
+    let (second, late, epoch) = (pair.main.id(2), pair.main.id(4), pair.main.epoch);
+    for command in [asks(2), confirm(5), CallCommand::Change(Change::Mark(mark))] {
+        pair.call(2, command);
+    }
+    pair.carry();
+    pair.call(3, asks(3));
+    pair.call(3, end(486, 0));
+    pair.main.boot(2);
+    pair.order();
+    let home = pair.main.home;
+    assert_eq!(
+        pair.apply(Command::Call { call: late, home, epoch, command: asks(4) }),
+        Outcome::Call(Said::Stale)
+    );
+    pair.call(5, asks(5));
+
+    let main: Vec<u8> = pair.main.state.clone().into_snapshot(Vec::new()).flatten().collect();
+    let shard: Vec<u8> = pair.shard.clone().into_snapshot(Vec::new()).flatten().collect();
+    // Written down when the format was made: other bytes are another version.
+    assert_eq!(
+        [&main, &shard].map(|it| (it.len(), crc32c::crc32c(it))),
+        [(993, 1_293_696_530), (1_334, 2_984_428_851)]
+    );
+    assert!((0..shard.len()).all(|len| ShardState::from_snapshot(&shard[..len]).is_err()));
+    let before = std::mem::replace(&mut pair.shard, ShardState::from_snapshot(&shard).unwrap().1);
+    assert_eq!(before, pair.shard);
+    pair.main.state = State::from_snapshot(&main).unwrap().1;
+
+    assert!(pair.main.state.shards().claimed_at(home).is_some());
+    pair.carry();
+    assert_eq!(pair.main.state.shards().claimed_at(home), None);
+    assert_eq!(pair.main.state.call(second).unwrap().marks, [mark]);
+    assert_eq!(pair.counts(), (3, 4, 1, 1));
+}
