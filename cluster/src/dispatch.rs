@@ -9,7 +9,8 @@ use env::{Frames, LinkEvent, Purpose, Task};
 
 use crate::lease_service::LeaseService;
 use crate::outbox::Outbox;
-use crate::raft::{Leader, PendingAnswers, Raft, Received, of_shard};
+use crate::peers::Peers;
+use crate::raft::{PendingAnswers, Raft, Received, of_shard};
 use crate::replica::Replica;
 use crate::rounds::Rounds;
 use crate::shard::{MainGroup, Shards};
@@ -62,13 +63,14 @@ impl Dispatch {
     /// Starts what a node does all the time.
     pub(crate) fn begin(self) -> Vec<Box<dyn Task>> {
         let (outbox, leases) = (self.outbox.clone(), self.leases.clone());
-        let link = link_members(self.raft.clone(), outbox.seams.frames.clone());
+        let peers = Arc::new(Peers::new(self.raft.clone(), outbox.seams.clone()));
         let mut tasks = outbox.begin();
         if let Some(frames) = outbox.seams.frames.clone() {
             tasks.push(outbox.spawn("links", self.run(frames)));
             tasks.push(outbox.spawn("leases", leases.run()));
+            tasks.push(outbox.spawn("peers", peers.clone().watch()));
         }
-        tasks.push(outbox.spawn("leader", outbox.clone().follow(link)));
+        tasks.push(outbox.spawn("leader", outbox.clone().follow(move || peers.follow())));
         tasks
     }
 
@@ -133,33 +135,6 @@ impl Dispatch {
                     None => {}
                 }
             }
-        }
-    }
-}
-
-/// Tells the links who the members are, each time that another leads or they are others.
-fn link_members(raft: Raft, frames: Option<Arc<dyn Frames>>) -> impl FnMut(Leader) {
-    let mut told = (Vec::new(), false);
-    move |leader| {
-        raft.set_led(false);
-        let members = raft.peers();
-        // A log that lags may not know the node that leads now, or know that it was removed and not that it is
-        // back: only that node can tell it more.
-        let is_stranger = |leader: NodeId| !members.iter().any(|peer| peer.node == leader.0);
-        let open = match leader {
-            Leader::Unknown => true,
-            // Who has no vote yet finds out by no election that the leader is gone: the next one has to reach it.
-            Leader::Other(leader) => is_stranger(leader) || !raft.has_vote(),
-            // Whoever has no others may be an old copy of a node that had.
-            Leader::Me => members.is_empty(),
-        };
-        let now = (members, open);
-        if now != told && (!now.0.is_empty() || leader == Leader::Me) {
-            if let Some(frames) = &frames {
-                frames.set_open(open);
-                frames.set_peers(&now.0);
-            }
-            told = now;
         }
     }
 }

@@ -24,6 +24,7 @@ pub mod log;
 mod marks;
 mod orders;
 mod outbox;
+mod peers;
 mod projection;
 mod proposer;
 mod raft;

@@ -89,7 +89,7 @@ impl Outbox {
     }
 
     /// Follows who leads; `changed` hears of that, and of other members.
-    pub(crate) async fn follow(mut self, mut changed: impl FnMut(Leader)) {
+    pub(crate) async fn follow(mut self, changed: impl Fn()) {
         let mut known = (Leader::Unknown, 0);
         loop {
             let leading = self.group.leader();
@@ -99,7 +99,7 @@ impl Outbox {
             }
             known = leading;
             self.group.note_voters();
-            changed(leading.0);
+            changed();
             if !self.group.changed().await {
                 return;
             }

@@ -348,7 +348,8 @@ async fn heal(site: &mut Site<'_>, at_most: Duration, lingering: bool) -> Result
             return Err(ails);
         }
         site.resume_drained();
-        site.pass(clock.now() + STEP * 10).await;
+        // Beside shards the main group is seldom without an entry that some copy lacks.
+        site.pass(clock.now() + if site.plan.shard_size > 0 { STEP } else { STEP * 10 }).await;
     }
 }
 

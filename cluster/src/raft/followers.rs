@@ -1,6 +1,6 @@
 //! What a leader knows of its followers, and which of them it keeps at its heels.
 //!
-//! A commit needs a majority. So as many followers as that takes, two at least, are *close*: they hear of each entry at
+//! A commit needs a majority. So as many followers as that takes, in the main group two at least, are *close*: they hear of each entry at
 //! once. The others vote or learn just the same, but a request costs the same whatever it carries, and with nine nodes there
 //! are eight followers: they get what has come together in a while ([`REST`]). One that waits for something is called: its
 //! own commands were applied, or some that concern every node.
@@ -79,7 +79,7 @@ impl Bell {
 }
 
 impl Followers {
-    /// No more are close than a majority needs, even if that is one.
+    /// No more are close than a majority needs, even if that is one. If that one dies, a commit waits for [`REST`].
     pub(super) fn be_thrifty(&self) {
         self.lock().is_thrifty = true;
     }
@@ -143,11 +143,7 @@ impl Followers {
 impl Known {
     /// Keeps the quickest voters close.
     fn choose(&mut self, now: Instant) {
-        let needed = self
-            .voters
-            .len()
-            .div_ceil(2)
-            .max(if self.is_thrifty && std::env::var_os("X_T").is_none() { 1 } else { CLOSE_MIN });
+        let needed = self.voters.len().div_ceil(2).max(if self.is_thrifty { 1 } else { CLOSE_MIN });
         let delay = |node: &u64| self.followers.get(node).map_or(Duration::ZERO, |it| it.delay(now));
         // Another must be twice as quick: one that is close has more to do.
         let rank = |node: &u64| delay(node) / if self.close.contains(node) { 2 } else { 1 };

@@ -89,8 +89,10 @@ impl Group {
     /// Stands for election among these voters, or founds their group, once most have answered with a log that is no longer than
     /// this node's. So whoever lags or is cut off raises no term.
     pub(crate) async fn stand(self, voters: Vec<NodeId>) {
-        let known = self.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
-        let Ok((vote, last)) = self.scope(known).await else { return };
+        let known = || {
+            self.scope(self.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied())))
+        };
+        let Ok((vote, last)) = known().await else { return };
         let ask = |voter: &NodeId| {
             self.exchange.open(voter.0).once(Purpose::Raft, Request::PreVote(VoteRequest::new(vote, last)))
         };
@@ -98,7 +100,7 @@ impl Group {
         let willing =
             answers.filter(|it| ready(matches!(it, Some(Answer::Voted(it)) if it.last_log_id <= last)));
         let needed = voters.len() / 2;
-        if willing.take(needed).count().await < needed || self.server.borrow_watched().vote != vote {
+        if willing.take(needed).count().await < needed || !known().await.is_ok_and(|(now, _)| now == vote) {
             return;
         }
         let members: BTreeMap<_, _> = voters.iter().map(|it| (it.0, types::Place { at: None })).collect();

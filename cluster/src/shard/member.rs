@@ -89,7 +89,7 @@ impl Member {
         outbox.proposer.begin_in(self.id, life);
         let ((frames, come), mut tasks) = (unbounded(), outbox.begin());
         tasks.push(outbox.spawn("shard frames", self.clone().listen(come)));
-        tasks.push(outbox.spawn("shard leader", outbox.clone().follow(move |_| audience.wake())));
+        tasks.push(outbox.spawn("shard leader", outbox.clone().follow(move || audience.wake())));
         *lock(&self.running) = Running { tasks, frames: Some(frames), heard: BTreeMap::new() };
     }
 

@@ -74,7 +74,9 @@ impl Router {
         let member = self.main.replica.read(|state| {
             // A shard is fenced only for the homes that its users lose after it was founded.
             let holds = state.holds(self.main.config.node, home, epoch);
-            self.own(state).filter(|it| holds && may_admit(state, it.id, admit, &tokens))
+            // Where calls of the home are still to come from another, this INVITE may be a copy of one of them.
+            let is_clear = state.shards().claimed_at(home).is_none();
+            self.own(state).filter(|it| holds && is_clear && may_admit(state, it.id, admit, &tokens))
         })?;
         let has_tokens = || member.read(|it| tokens.iter().all(|(of, needed)| it.tokens(of) >= *needed));
         // Without tokens the shard gives the nonce back, which is quicker than to recall it.

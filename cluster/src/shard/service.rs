@@ -168,8 +168,10 @@ impl Shards {
             member.receive(from, bytes);
         } else {
             let mut early = lock(&self.early);
-if early.len() == EARLY_MAX { early.remove(0); }
-early.push((shard, from, bytes));
+            if early.len() == EARLY_MAX {
+                early.remove(0);
+            }
+            early.push((shard, from, bytes));
         }
     }
 

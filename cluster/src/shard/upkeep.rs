@@ -1,6 +1,5 @@
 //! A node's work for one shard, from when the main group names it until the shard is gone.
 
-
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::{CallId, CallRecord, Cdr, NodeId};
+use call::{CallId, CallRecord, Cdr, End, HangupBy, NodeId, Phase};
 use machine::museum::planted;
 use trunk::{Money, Rated, Scope};
 
@@ -181,6 +181,14 @@ impl Ledger<'_> {
 
     /// So is one that nobody carries. Gives whether it was not before.
     fn take_orphan(&mut self, record: &Arc<CallRecord>) -> bool {
+        let is_second = self.state.outline(record.id).is_some_and(|it| it.key != record.admit.key);
+        let was_repeated = is_second && self.state.known(&record.admit.key) != Some(call::Outcome::Merged);
+        if was_repeated && matches!(record.phase, Phase::Ringing { .. }) && !planted("late-call-rings-too") {
+            let node = self.state.node_of(record.id).unwrap_or(NodeId(0));
+            self.end(Arc::new(Cdr::ended(record, &overtaken(record), None, (node, node))), Some(MERGED));
+            return false;
+        }
+
         self.take(record.clone()).map(|(_, record)| self.deltas.push(Delta::HandedOver(record))).is_some()
     }
 
@@ -228,7 +236,23 @@ impl Ledger<'_> {
     }
 }
 
+/// The end of a call whose caller has repeated its INVITE, and has another call, while its shard did not answer.
+fn overtaken(record: &CallRecord) -> End {
+    End {
+        status: MERGED,
+        reason: "its INVITE came again, and is another call".to_owned(),
+        by: HangupBy::System,
+        at: record.admit.started_at,
+        ingress_quality: None,
+        egress_quality: None,
+        events: Vec::new(),
+    }
+}
+
 /// Whether the process that carried a call does so no more.
 pub(crate) fn is_orphan(state: &State, outline: &Outline) -> bool {
     state.home(outline.home).is_none_or(|home| home.epoch != outline.epoch)
 }
+
+/// RFC 3261 §8.2.2.2.
+const MERGED: u16 = 482;

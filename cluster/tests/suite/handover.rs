@@ -121,6 +121,19 @@ fn an_invite_that_reaches_two_groups_at_once_is_two_calls_and_its_copies_find_th
 }
 
 #[test]
+fn a_call_that_is_handed_over_after_its_invite_came_again_does_not_ring_too() {
+    let mut pair = Pair::new();
+    let late = pair.main.id(2);
+    pair.call(2, asks(9));
+    pair.main.boot(2);
+    assert_eq!(pair.main.call(1, asks(9)), Said::Target(0));
+    pair.order();
+    pair.carry();
+    let records: Vec<_> = pair.main.state.cdrs().map(|(_, it)| (it.id, it.sip_status)).collect();
+    assert_eq!((records, pair.counts()), (vec![(late, 482)], (2, 3, 1, 0)));
+}
+
+#[test]
 fn a_shard_hands_over_what_a_former_holder_had_and_both_states_are_stored_whole() {
     let mut pair = Pair::new();
     let mark = Mark { side: Side::Egress, stream: 0, count: Count::Control, value: 4 };

@@ -223,7 +223,7 @@ fn calls_of_shards_come_back_from_snapshots_after_a_power_cut() {
         nodes.kill(3);
         calls(&nodes, &[1, 2], 0..1_300).await;
         let before = nodes.net.sent(Purpose::Snapshot);
-        nodes.start(3).await; 
+        nodes.start(3).await;
         pause(1_000).await;
         assert!(nodes.net.sent(Purpose::Snapshot) > before);
         let (in_shard, mut known) = (kept(&nodes).1, 0);

@@ -29,8 +29,7 @@ struct Done {
     limited: BTreeSet<u32>,
     /// When no node could hear a majority: from, until.
     no_quorum: Vec<(Instant, Instant)>,
-    /// When some shard had none: from, until.
-    shard_stood_still: Vec<(Instant, Instant)>,
+
     /// When a node took no calls: from, until.
     idle: BTreeMap<u64, Vec<(Instant, Instant)>>,
     /// Calls whose home was lost, and who belong to another.
@@ -138,16 +137,6 @@ impl Effects {
     /// No node can hear a majority now.
     pub fn no_quorum(&self, at: Instant) {
         extend(&mut self.lock().no_quorum, at);
-    }
-
-    /// A shard has no majority now, or none that reaches the main group.
-    pub fn shard_stands_still(&self, at: Instant) {
-        extend(&mut self.lock().shard_stood_still, at);
-    }
-
-    /// Whether that was so at some time between these, or just before.
-    pub fn shard_stood_still(&self, from: Instant, until: Instant) -> bool {
-        overlaps(&self.lock().shard_stood_still, from, until)
     }
 
     /// A node takes no calls now: it is down, stands still, is drained, or has no lease.

@@ -35,7 +35,9 @@ impl NoLeak {
     fn leaks(&self, to: IpAddr, proof: &str) -> Option<String> {
         let username = field(proof, "username").unwrap_or_default();
         let realm = field(proof, "realm").unwrap_or_default();
-        if self.owners.get(username) != Some(&to) {
+        // The name of a callee may lead there: a successor looks it up anew, and it is that gateway's target then.
+        let is_its_name = |at: &IpAddr| plan::is_callee(*at) && to == plan::nobody().ip();
+        if !self.owners.get(username).is_some_and(|at| *at == to || is_its_name(at)) {
             return Some(format!("{to} learns of {username}"));
         }
         let is_foreign = realm != REALM && self.registered.iter().any(|name| name == username);

@@ -44,7 +44,11 @@ fn beyond(leader: &NodeHandle, node: &NodeHandle, left: Duration) -> Option<Dura
     let counted = leader.cluster().lease_of(node.cluster().node())?;
     let beyond = left.saturating_sub(counted);
     // One that was succeeded and does not know of it yet says nothing of what its successor grants.
-    let leads = || leader.cluster().status().term >= node.cluster().status().term;
+    let leads = || {
+        // A node whose disk has failed may know of the next leader, and not of its term.
+        let (own, theirs) = (leader.cluster().status(), node.cluster().status());
+        own.term >= theirs.term && !matches!(theirs.health, cluster::Health::Failed(_))
+    };
     (!beyond.is_zero() && leads()).then_some(beyond)
 }
 

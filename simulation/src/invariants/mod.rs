@@ -370,7 +370,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     all.extend(plan.prepaid().map(|prepaid| Box::new(PaidFor::new(prepaid)) as Box<dyn Invariant>));
     if plan.shard_size > 0 {
         all.push(Box::new(NothingUnlent::default()));
-        all.push(Box::new(EqualShards::new(plan, effects.clone())));
+        all.push(Box::new(EqualShards::new(plan)));
     }
     // The polite are reached wherever they spoke from.
     if !plan.variety.manners.is_empty() {

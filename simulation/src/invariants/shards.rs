@@ -2,7 +2,7 @@
 //! passed. I-53: the copies of a shard are equal, what one has applied is on the disks of most, and no call is left behind in it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+
 use std::time::Duration;
 
 use call::{CallId, NodeId};
@@ -13,7 +13,7 @@ use trunk::Scope;
 
 use super::durable::disks_forget;
 use super::{Invariant, View, in_shards};
-use crate::fault::Effects;
+
 use crate::plan::{Plan, trunk_name};
 
 /// I-52, of the trunk that callers use.
@@ -76,10 +76,9 @@ impl Invariant for NothingUnlent {
     }
 }
 
-/// I-53. Tells `effects` when a shard has no majority.
+/// I-53.
 #[derive(Debug)]
 pub struct EqualShards {
-    effects: Arc<Effects>,
     disks_forget: bool,
     /// The first copy that was seen of each shard at each of its last indexes, and who was compared with it.
     seen: BTreeMap<(ShardId, u64), (ShardState, BTreeSet<NodeId>)>,
@@ -87,8 +86,8 @@ pub struct EqualShards {
 
 impl EqualShards {
     /// In a run of this plan.
-    pub fn new(plan: &Plan, effects: Arc<Effects>) -> EqualShards {
-        EqualShards { effects, disks_forget: disks_forget(plan), seen: BTreeMap::new() }
+    pub fn new(plan: &Plan) -> EqualShards {
+        EqualShards { disks_forget: disks_forget(plan), seen: BTreeMap::new() }
     }
 }
 
@@ -131,17 +130,7 @@ impl Invariant for EqualShards {
                 found = Some(format!("entry {index} of shard {id} is applied, and most disks don't have it"));
             }
         }
-        let decides = |nodes: &[NodeId]| {
-            let up = || nodes.iter().map(|it| it.0).filter(|it| view.up.contains(it));
-            up().any(|one| {
-                up().filter(|it| *it == one || view.links.hear_well(one, *it)).count() * 2 > nodes.len()
-            })
-        };
-        if newest.read(|state| {
-            state.shards().iter().any(|(_, it)| !decides(&it.replicas) || !it.has_majority(state))
-        }) {
-            self.effects.shard_stands_still(view.at);
-        }
+
         found
     }
 

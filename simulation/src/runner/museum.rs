@@ -58,8 +58,8 @@ fn is_open() -> Result<(), ExitCode> {
 
 /// Lists what can be planted.
 pub fn list() -> ExitCode {
-    for Plant { name, what, lesson, seed } in PLANTS {
-        println!("{name:29} {what} ({lesson}; seed {seed})");
+    for plant @ Plant { name, what, lesson, seed, .. } in &PLANTS {
+        println!("{name:29} {what} ({lesson}; seed {seed}{})", world(plant));
     }
     ExitCode::SUCCESS
 }
@@ -90,6 +90,11 @@ pub fn hunt(arguments: &Arguments) -> ExitCode {
     if caught == plants.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
+/// What the command line says of the worlds in which a bug is looked for.
+fn world(plant: &Plant) -> String {
+    plant.nodes.map(|nodes| format!(" --nodes {nodes}")).unwrap_or_default()
+}
+
 fn line(plant: &Plant, hunt: &Hunt) -> String {
     let (seed, clause) = match &hunt.caught {
         Some(Catch { seed, clause }) => (seed.to_string(), clause.as_str()),
@@ -103,7 +108,7 @@ fn one(plant: &Plant, arguments: &Arguments) -> Result<Hunt, ExitCode> {
     let first = if arguments.anew { None } else { Some(plant.seed) };
     let others = (1..=arguments.seeds_max).filter(|seed| Some(*seed) != first);
     let mut left = first.into_iter().chain(others).take(arguments.seeds_max as usize).peekable();
-    let words = format!(" --plant {}", plant.name);
+    let words = format!("{} --plant {}", world(plant), plant.name);
     let (before, mut running) = (sweep::cpu_seconds(), Vec::new());
     let (mut seeds, mut caught): (u64, Option<Catch>) = (0, None);
     while caught.is_none() && (left.peek().is_some() || !running.is_empty()) {
@@ -113,8 +118,8 @@ fn one(plant: &Plant, arguments: &Arguments) -> Result<Hunt, ExitCode> {
         // In the order of seeds, so that the answer does not depend on how many run at once.
         let ran = sweep::finish(running.remove(0));
         seeds += 1;
-        caught =
-            (!ran.good && is_innocent_without(&ran)?).then(|| Catch { seed: ran.seed, clause: clause(&ran) });
+        caught = (!ran.good && is_innocent_without(plant, &ran)?)
+            .then(|| Catch { seed: ran.seed, clause: clause(&ran) });
         if std::io::stderr().is_terminal() {
             eprint!("\r{}: {seeds} seeds \r", plant.name);
         }
@@ -124,8 +129,8 @@ fn one(plant: &Plant, arguments: &Arguments) -> Result<Hunt, ExitCode> {
 }
 
 /// Whether the world of a bad seed is a good one where nothing is planted: else it has caught something else.
-fn is_innocent_without(ran: &Ran) -> Result<bool, ExitCode> {
-    let good = sweep::finish(sweep::start(ran.seed, "")?).good;
+fn is_innocent_without(plant: &Plant, ran: &Ran) -> Result<bool, ExitCode> {
+    let good = sweep::finish(sweep::start(ran.seed, &world(plant))?).good;
     if !good {
         eprintln!("seed {} is bad without any planted bug", ran.seed);
     }

@@ -23,6 +23,8 @@ pub struct Plant {
     pub lesson: &'static str,
     /// The seed that was the first to catch it, when it was last counted from 1.
     pub seed: u64,
+    /// How many nodes the worlds have in which it is looked for, if not as many as their seeds say.
+    pub nodes: Option<u64>,
 }
 
 /// Whether bugs can be planted in this build.

@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 107] = [
+pub static PLANTS: [Plant; 130] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -312,8 +312,45 @@ pub static PLANTS: [Plant; 107] = [
         "an operator who names the wrong one",
         73,
     ),
+    of_shards("letters-read-twice", "mail between groups that comes again is read again", "I-28, I-52", 1),
+    of_shards("shard-applies-twice", "a shard applies a batch that was sent again", "I-31", 1),
+    of_shards("token-spent-twice", "a shard keeps the token of a call that it lets in", "I-52", 1),
+    of_shards("returned-tokens-kept", "a shard keeps the tokens that it says it has returned", "I-52", 1),
+    of_shards("shard-changes-slots", "a shard sends a call on to another gateway by itself", "I-4", 1),
+    of_shards("shard-unfenced", "a shard takes calls of a home's former holder", "I-7", 1),
+    of_shards("lent-room-used", "the main group gives away room that is lent", "I-1", 1),
+    of_shards("lent-room-not-recalled", "calls are refused while room is only lent", "I-2", 1),
+    of_shards("lent-money-kept-aside", "the money of a loan does not come back with it", "I-50", 1),
+    of_shards("loans-outlast-limits", "a lower limit recalls nothing", "I-6", 1),
+    of_shards("loans-for-ever", "a loan that no call needs stays lent", "healing", 1),
+    of_shards("withdrawal-forgotten", "a call that both groups let in counts twice", "I-3", 1),
+    of_shards("shard-gone-with-its-calls", "a shard that is closed is gone at once", "I-8", 1),
+    of_shards("shard-calls-uncounted", "calls of shards count in no window", "I-1", 1),
+    of_shards("cdr-from-both-groups", "a call that both groups end leaves two records", "I-28", 1),
+    of_shards(
+        "late-call-rings-too",
+        "a call that comes late from a shard rings beside its repetition",
+        "I-13",
+        1,
+    ),
+    of_shards("shard-in-one-zone", "shards are founded without a look at zones", "healing", 1),
+    of_shards("shard-stays-short", "a shard stays open though a node of it is gone", "healing", 1),
+    of_shards("stalled-shard-awaited", "calls wait for a shard that does not answer", "I-8", 1),
+    of_shards(
+        "fetched-before-the-news",
+        "a call goes to the main group before that has heard of it",
+        "I-8",
+        1,
+    ),
+    of_shards("shard-keeps-its-leader", "nobody succeeds the leader of a shard", "healing", 1),
+    of_shards("home-opened-early", "a home is opened before its calls have come from their shard", "I-13", 1),
+    of_shards("only-the-leader-carries", "mail waits for a shard's leader that is cut off", "I-2", 1),
 ];
 
+const fn of_shards(name: &'static str, what: &'static str, lesson: &'static str, seed: u64) -> Plant {
+    Plant { nodes: Some(9), ..plant(name, what, lesson, seed) }
+}
+
 const fn plant(name: &'static str, what: &'static str, lesson: &'static str, seed: u64) -> Plant {
-    Plant { name, what, lesson, seed }
+    Plant { name, what, lesson, seed, nodes: None }
 }
