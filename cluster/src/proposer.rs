@@ -167,11 +167,11 @@ impl Proposer {
         Some(self.lock().under_way.as_ref()?.stamped.clone())
     }
 
-    /// All commands that are not applied yet, in their order.
-    pub(crate) fn pending(&self) -> Vec<Command> {
+    /// The commands of a kind that are not applied yet, in their order.
+    pub(crate) fn pending(&self, is_meant: impl Fn(&Command) -> bool) -> Vec<Command> {
         let stream = self.lock();
         let under_way = stream.under_way.iter().flat_map(|it| &it.stamped.batch.commands);
-        under_way.chain(&stream.open).cloned().collect()
+        under_way.chain(&stream.open).filter(|it| is_meant(it)).cloned().collect()
     }
 
     /// Proposes a call's command. Its outcome comes through [`crate::Applied`], in the order of proposals.

@@ -38,6 +38,19 @@ fn more_nodes_than_vote_break_no_invariant() {
     }
 }
 
+/// Each found what stands beside it, in a world of nine.
+#[test]
+fn seeds_that_have_found_something_of_shards_find_it_no_more() {
+    let seeds = [
+        "124", // An emergency call without a majority was recorded in two batches, and its node died between them.
+        "213", // A call came from a shard that had lacked a majority, and rang beside the repetition of its INVITE.
+    ];
+    for seed in seeds {
+        let (said, good) = sim(&["run", "--digest", "--nodes", "9", "--seed", seed]);
+        assert!(good, "{said}");
+    }
+}
+
 #[test]
 fn each_mistake_of_an_operator_takes_effect_where_it_is_the_only_trouble() {
     for kind in MISTAKES {

@@ -105,6 +105,11 @@ impl Group {
         }
         let members: BTreeMap<_, _> = voters.iter().map(|it| (it.0, types::Place { at: None })).collect();
         if last.is_some() {
+            if vote.leader_id.node_id == self.node.0 {
+                // A leader that has begun anew has one vote on disk and another in memory. openraft lets it succeed nobody before
+                // an ordinary election has made them one. If Raft has stopped, the node ends.
+                let _ = self.scope(self.raft.trigger().elect(false)).await;
+            }
             self.succeed().await;
         } else if let Err(error) = self.scope(self.raft.initialize(members)).await {
             tracing::debug!(%error, "another node founds the group");

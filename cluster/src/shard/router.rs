@@ -39,6 +39,8 @@ struct Way {
     is_pressing: bool,
     /// Whether commands went to the main group that its shard may have applied, too.
     is_rescued: bool,
+    /// Whether it calls for help. That waits for nothing, and what it did without a majority is recorded in one batch.
+    is_emergency: bool,
     waiting: VecDeque<(CallCommand, Urgency)>,
 }
 
@@ -91,8 +93,9 @@ impl Router {
             fetch(&self.main, member, [(&key, &mut *way)]);
         }
         way.sent += 1;
-        way.is_blocked =
-            !matches!(&command, CallCommand::Change(change) if !matches!(change, Change::Attempt(_)));
+        way.is_emergency |= matches!(&command, CallCommand::Admit(it) if it.emergency);
+        way.is_blocked = !way.is_emergency
+            && !matches!(&command, CallCommand::Change(change) if !matches!(change, Change::Attempt(_)));
         way.is_pressing |= is_end(&command) && urgency == Urgency::Urgent;
         let member = self.members.get(&way.group);
         if member.is_none() && way.is_blocked {
@@ -182,7 +185,7 @@ impl Router {
     /// proposed. Nobody else proposes for them, so nothing is missing.
     pub(super) fn rescue(&mut self, member: &Member) {
         let mut stuck: BTreeMap<Key, Vec<CallCommand>> = BTreeMap::new();
-        for command in member.outbox.proposer.pending() {
+        for command in member.outbox.proposer.pending(|it| matches!(it, Command::Call { .. })) {
             if let Command::Call { call, home, epoch, command } = command {
                 stuck.entry((home, epoch, call)).or_default().push(command);
             }
@@ -225,8 +228,11 @@ impl Router {
     /// Whether a shard's record is the one from which this node carries a call.
     pub(super) fn is_current(&self, state: &State, record: &CallRecord) -> bool {
         let way = self.ways.get(&(record.home, record.epoch, record.id));
+        let fetches = |command: &Command| matches!(command, Command::Shard(it) if matches!(&**it, ShardCommand::Fetch(all) if all.iter().any(|it| it.0.id == record.id)));
         state.holds(self.main.config.node, record.home, record.epoch)
-            && (way.is_some_and(|way| way.group != ShardId::MAIN) || state.outline(record.id).is_some())
+            && (way.is_some_and(|way| way.group != ShardId::MAIN)
+                || state.outline(record.id).is_some()
+                || (state.call(record.id).is_none() && !self.main.proposer.pending(fetches).is_empty()))
     }
 
     /// The calls of which something is under way.
