@@ -68,7 +68,8 @@ pub struct Told {
     pub from: Duration,
     /// How far into the menu it had come when it was last heard.
     pub until: Duration,
-    began: Instant,
+    /// When it was last seen to be spoken.
+    seen: Instant,
 }
 
 /// What callers were told, by their calls.
@@ -87,7 +88,7 @@ impl Prompts {
     /// Somebody begins to speak to the caller of a call.
     pub fn begin(&self, call: u64, speech: &Speech) {
         let from = place(&speech.sound);
-        self.lock().entry(call).or_default().push(Told { from, until: from, began: self.clock.now() });
+        self.lock().entry(call).or_default().push(Told { from, until: from, seen: self.clock.now() });
     }
 
     /// It still speaks.
@@ -96,7 +97,9 @@ impl Prompts {
         if let Some(told) = self.lock().get_mut(&call).and_then(|all| all.last_mut()) {
             // Prompts alone have an end that one comes nearer to.
             let left = (PROMPT * 2).saturating_sub(told.from).min(PROMPT);
-            told.until = told.from + now.since(told.began).min(left);
+            // A node that has stood still for longer has lost its lease, and its sound with it.
+            let spoken = now.since(std::mem::replace(&mut told.seen, now)).min(crate::world::DETECT);
+            told.until = (told.until + spoken).min(told.from + left);
         }
     }
 
@@ -139,8 +142,10 @@ mod tests {
         for (call, sound, until) in [(1, prompt, second * 7), (2, Sound::Ringing, PROMPT * 2 + KEY)] {
             let speech = Speech { number: 1, law: env::Law::A, events: None, relaxed: false, ssrc: 1, sound };
             prompts.begin(call, &speech);
-            tokio::time::advance(second * 2).await;
-            prompts.go_on(call);
+            for _ in 0..8 {
+                tokio::time::advance(second / 4).await;
+                prompts.go_on(call);
+            }
             assert_eq!(prompts.all()[&call][0].until, until);
         }
     }

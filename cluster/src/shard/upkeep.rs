@@ -143,7 +143,8 @@ impl Upkeep {
         }
     }
 
-    /// The shard will never hand over the calls of its nodes that are gone: this node brings them as it knows them.
+    /// The shard will never hand over the calls of its nodes that are gone: this node brings them as it knows them. The last
+    /// node says when that is all.
     fn salvage(&self, member: &Member) {
         let live = self.main.replica.read(State::live);
         let is_wanted = |call| matches!(live.get(call), Some(LiveCall::Outlined(it)) if self.main.replica.read(|state| is_orphan(state, it)));
@@ -151,7 +152,16 @@ impl Upkeep {
         let orphans: Vec<_> =
             known.into_iter().filter(|it| is_wanted(it.id)).take(PARCEL_MAX).map(Whole).collect();
         if !orphans.is_empty() {
-            self.main.tell(ShardCommand::Fetch(orphans));
+            return self.main.tell(ShardCommand::Fetch(orphans));
+        }
+        let left = self
+            .main
+            .replica
+            .read(|state| self.replicas.iter().filter(|it| state.node(**it).is_some()).count());
+        if left == 1
+            && member.delivered().is_some_and(|(read, _)| read >= member.read(|it| it.post.written()))
+        {
+            self.main.tell(ShardCommand::WriteOff(self.id));
         }
     }
 }

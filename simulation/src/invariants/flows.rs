@@ -6,9 +6,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::{LiveCall, State};
 use machine::Instant;
 
-use super::{Invariant, Sent};
+use super::{Invariant, Sent, live_number};
 use crate::fault::Effects;
 use crate::sip_text::{SipText, Start};
 
@@ -42,6 +43,14 @@ impl NewFlow {
     }
 }
 
+/// Whether a shard has yet to hand a call over: nobody hears what is said of it meanwhile.
+fn is_on_its_way(state: &State, number: Option<u32>) -> bool {
+    state.live().iter().any(|call| {
+        matches!(call, LiveCall::Outlined(it) if state.shards().claimed_at(it.home).is_some())
+            && live_number(call) == number
+    })
+}
+
 impl Invariant for NewFlow {
     fn clause(&self) -> &'static str {
         "I-19 what is asked within a dialog goes to its newest connection"
@@ -54,7 +63,10 @@ impl Invariant for NewFlow {
             return None;
         }
         if sent.life.node() == 0 {
-            self.peer_asks(sent.at, (line, sent.to.ip()), &letter);
+            if !sent.nodes.iter().any(|node| node.cluster().read(|state| is_on_its_way(state, letter.number)))
+            {
+                self.peer_asks(sent.at, (line, sent.to.ip()), &letter);
+            }
             return None;
         }
         let newest = self.node_asks(sent.at, (line, sent.from.ip()), &letter)?;

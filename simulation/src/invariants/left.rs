@@ -18,9 +18,7 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
             continue;
         }
         let Some((end, from, until)) = stays(story, at) else { continue };
-        // A call for help that a node carried on its own word ends with that node, and nobody can tell its ends.
-        let began = story.caller.as_ref().map_or(from, |caller| caller.began);
-        if plan.variety.is_emergency(*number) && effects.any_took_none(began, began + TOLD) {
+        if is_on_its_own_word(*number, story, effects, plan) {
             continue;
         }
         // While nobody could hear or speak, the word was delayed: what was repeated meanwhile comes within T2.
@@ -31,6 +29,12 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
         let ms = until.since(from).as_millis();
         oracle.found(at, LEFT, format!("call #{number}: {} stays up for {ms} ms", end.peer));
     }
+}
+
+/// Whether a node may have carried a call for help on its own word: that ends with the node, and nobody can tell its ends.
+pub(super) fn is_on_its_own_word(number: u32, story: &Story, effects: &Effects, plan: &Plan) -> bool {
+    plan.variety.is_emergency(number)
+        && story.ends().any(|end| effects.any_took_none(end.began, end.began + TOLD))
 }
 
 /// An end that was answered and stayed up for long after the other had left; since when, and until when.

@@ -25,11 +25,22 @@ pub(super) fn is_deaf(plan: &Plan, number: u32, peer: SocketAddr, effects: &Effe
 /// Faults are over and all is well: every end of a call that talks must have heard the other of late.
 pub fn all_hear(oracle: &Oracle, at: Instant, air: &Air, society: &Society, effects: &Effects, plan: &Plan) {
     let both = society.both_talk();
+    let is_forsaken = |number: u32| {
+        society.stories.borrow().calls.get(&number).is_some_and(|story| {
+            // The BYE to a callee that answered too late is not on record: lost on the way, it is not repeated by a successor.
+            let has_two = story.callees.iter().filter(|it| it.answered.is_some()).count() > 1;
+            (has_two && effects.is_harmed(number))
+                || super::left::is_on_its_own_word(number, story, effects, plan)
+        })
+    };
     for ((number, end), hearing) in &air.heard().ends {
         // A re-INVITE that names the new home may have gone into a connection that the peer had lost: over TCP it is
         // said once (RFC 3261 §17.1.1.2).
         let untold = effects.adoption(*number).is_some() && effects.is_unheard(*number);
-        let exempt = effects.is_forged(*number) || is_deaf(plan, *number, *end, effects) || untold;
+        let exempt = effects.is_forged(*number)
+            || is_deaf(plan, *number, *end, effects)
+            || untold
+            || is_forsaken(*number);
         let silent = hearing.silent(at);
         if both.contains(number) && !exempt && silent > hearing.every * 2 {
             oracle.found(
