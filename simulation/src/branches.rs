@@ -3,11 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use call::{CallCommand, CallRecord, Change, Phase};
+use call::{CallCommand, CallRecord, Change, Limited, LimitedBy, Phase};
 use cluster::log::{Position, Record, scan};
-use cluster::shard::ShardCommand;
+use cluster::shard::{Order, ShardCommand};
+use cluster::state::Shard;
 use cluster::{Batch, Command, Delta, Outcome, Refused, Stamped, State, Verdict, codec};
 use env::Disk as _;
+use trunk::Scope;
 
 use crate::disk::MemDisk;
 
@@ -22,6 +24,8 @@ pub struct Branches {
     applied: BTreeSet<(u64, u64, u64)>,
     /// The first batch that was applied twice.
     pub twice: Option<String>,
+    /// The first call that was refused for room which was only lent, and not asked back.
+    pub refused_early: Option<String>,
 }
 
 impl Branches {
@@ -80,6 +84,9 @@ impl Branches {
             Verdict::Fenced => return self.take("batch=fenced".to_owned()),
         };
         self.applied_once(&stamped.batch);
+        if let Some(Outcome::Call(call::Outcome::Limited(limited))) = outcomes.last() {
+            self.refused_late(limited);
+        }
         self.take("batch=applied".to_owned());
         for ((command, outcome), phase) in stamped.batch.commands.iter().zip(&outcomes).zip(before) {
             self.take(format!("{}={}", name(command, phase), word(outcome)));
@@ -92,6 +99,20 @@ impl Branches {
         if life != 0 && !self.applied.insert((node, life.into(), number)) {
             let found = || format!("batch {number} of node {node} in its life {life} is applied twice");
             self.twice.get_or_insert_with(found);
+        }
+    }
+
+    /// The state is as it was when a call was refused.
+    fn refused_late(&mut self, limited: &Limited) {
+        let scope = Scope::Trunk(limited.scope.clone());
+        let (used, recall) = (self.state.usage(&scope).concurrent, Order::Recall(scope.clone()));
+        let is_unasked = |shard: &Shard| shard.lent(&scope) > 0 && !shard.orders(0).letters.contains(&recall);
+        if limited.kind == LimitedBy::Concurrent
+            && used < limited.limit
+            && self.state.shards().iter().any(|(_, it)| is_unasked(it))
+        {
+            self.refused_early
+                .get_or_insert_with(|| format!("{} is full with {used} of {}", limited.scope, limited.limit));
         }
     }
 

@@ -295,7 +295,7 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
             floating_homes: load.floating,
             shards: node
                 .cluster()
-                .read(|state| state.shards().iter().filter(|(_, it)| it.replicas.contains(&id)).count()),
+                .read(|state| state.shards().iter().filter(|(_, it)| it.replicas.contains(id)).count()),
             calls: load.calls,
             incarnation: it.map(|it| it.incarnation.0),
             cdrs_durable: it.map(|it| it.cdrs_durable),

@@ -121,7 +121,7 @@ mod tests {
 
     fn counted(limit: u32, calls: &[u64]) -> Counted {
         let calls: BTreeSet<CallId> = calls.iter().map(|call| CallId(*call)).collect();
-        Counted { limit: Some(limit), version: limit.into(), used: calls.len() as u32, calls }
+        Counted { lent: 0, limit: Some(limit), version: limit.into(), used: calls.len() as u32, calls }
     }
 
     #[test]

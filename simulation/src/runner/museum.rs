@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn what_nobody_catches_stands_out() {
-        let plant = Plant { name: "bug", what: "w", lesson: "l", seed: 1 };
+        let plant = Plant { nodes: None, name: "bug", what: "w", lesson: "l", seed: 1 };
         let hunt = Hunt { caught: None, seeds: 1_000, cpu_s: 421.25 };
         assert_eq!(line(&plant, &hunt), "bug                                -   1000   421.2  NOTHING");
     }
