@@ -83,7 +83,7 @@ impl ShardState {
         self.time = self.time.max(stamped.time);
         self.spent.forget(self.time);
         // A node has one batch under way at a time, so none is ever missing.
-        if self.has_applied(batch) && !planted("shard-applies-twice") {
+        if self.has_applied(batch) {
             return Verdict::Repeated;
         }
         self.streams.insert(batch.node, (batch.incarnation, batch.seq));

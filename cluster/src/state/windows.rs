@@ -170,11 +170,11 @@ mod tests {
         let mut windows = Windows::default();
         let none = limits(None, None);
         (0..1000).for_each(|_| windows.count(ClusterTime(5), &none));
-        assert_eq!(windows.exceeded(ClusterTime(5), &none), None);
+        assert_eq!(windows.exceeded(ClusterTime(5), &none, 0), None);
         let zero = limits(Some(0), None);
-        assert_eq!(Windows::default().exceeded(ClusterTime(5), &zero).map(|e| e.retry_after_s), Some(60));
+        assert_eq!(Windows::default().exceeded(ClusterTime(5), &zero, 0).map(|e| e.retry_after_s), Some(60));
         assert_eq!(
-            Windows::default().exceeded(ClusterTime(5), &limits(None, Some(0))).map(|e| e.kind),
+            Windows::default().exceeded(ClusterTime(5), &limits(None, Some(0)), 0).map(|e| e.kind),
             Some(LimitedBy::Hour)
         );
     }

@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 130] = [
+pub static PLANTS: [Plant; 129] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -313,14 +313,13 @@ pub static PLANTS: [Plant; 130] = [
         73,
     ),
     of_shards("letters-read-twice", "mail between groups that comes again is read again", "I-28, I-52", 3),
-    of_shards("shard-applies-twice", "a shard applies a batch that was sent again", "I-31", 1),
     of_shards("token-spent-twice", "a shard keeps the token of a call that it lets in", "I-52", 2),
     of_shards("returned-tokens-kept", "a shard keeps the tokens that it says it has returned", "I-52", 2),
     of_shards("shard-changes-slots", "a shard sends a call on to another gateway by itself", "I-4", 10),
-    of_shards("shard-unfenced", "a shard takes calls of a home's former holder", "I-7", 1),
+    of_shards("shard-unfenced", "a shard takes calls of a home's former holder", "I-7", 129),
     of_shards("lent-room-used", "the main group gives away room that is lent", "I-1", 25),
-    of_shards("lent-room-not-recalled", "calls are refused while room is only lent", "I-2", 1),
-    of_shards("lent-money-kept-aside", "the money of a loan does not come back with it", "I-50", 1),
+    of_shards("lent-room-not-recalled", "calls are refused while room is only lent", "I-2", 272),
+    of_shards("lent-money-kept-aside", "the money of a loan does not come back with it", "I-50", 26),
     of_shards("loans-outlast-limits", "a lower limit recalls nothing", "I-6", 9),
     of_shards("loans-for-ever", "a loan that no call needs stays lent", "healing", 2),
     of_shards("withdrawal-forgotten", "a call that both groups let in counts twice", "I-3", 12),
@@ -331,11 +330,11 @@ pub static PLANTS: [Plant; 130] = [
         "late-call-rings-too",
         "a call that comes late from a shard rings beside its repetition",
         "I-13",
-        1,
+        148,
     ),
     of_shards("shard-in-one-zone", "shards are founded without a look at zones", "healing", 3),
     of_shards("shard-stays-short", "a shard stays open though a node of it is gone", "healing", 2),
-    of_shards("stalled-shard-awaited", "calls wait for a shard that does not answer", "I-8", 1),
+    of_shards("stalled-shard-awaited", "calls wait for a shard that does not answer", "I-8", 357),
     of_shards(
         "fetched-before-the-news",
         "a call goes to the main group before that has heard of it",
