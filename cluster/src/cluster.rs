@@ -180,7 +180,7 @@ pub struct Status {
     pub applied: u64,
     /// What waits to be committed.
     pub backlog: Backlog,
-    /// How the log's writes went.
+    /// How the writes of its logs went.
     pub syncs: SyncSample,
     /// How long this node's batches took from their first sending until they were applied here; where writes
     /// have bytes these have commands.
@@ -261,7 +261,9 @@ impl Cluster {
             replica: replica.clone(),
             proposer: proposer.clone(),
             audience,
+            syncs: Arc::default(),
         };
+        log.syncs().count_in(&main.syncs);
         let dispatch = Dispatch::open(main, raft.clone(), frames).await;
         let (leases, shards) = (dispatch.leases.clone(), dispatch.shards.clone());
         let tasks = dispatch.begin();
@@ -506,7 +508,7 @@ impl Cluster {
             members: self.shared.raft.members(),
             applied: self.shared.replica.applied(),
             backlog: self.shared.shards.backlog(),
-            syncs: self.shared.log.syncs().sample(),
+            syncs: self.shared.shards.syncs(),
             commits: self.shared.proposer.commits(),
             cdrs_waiting: self.read(|state| state.cdrs().len()),
         }

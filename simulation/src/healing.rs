@@ -6,9 +6,35 @@ use call::NodeId;
 use cluster::State;
 use node::NodeHandle;
 
+/// How far the foremost copy had come at some moment. While calls come and go, copies are seldom level.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    applied: u64,
+    cdrs: u64,
+}
+
+impl Progress {
+    /// Now.
+    pub fn of(nodes: &[NodeHandle]) -> Option<Progress> {
+        let foremost = nodes.iter().map(NodeHandle::cluster).max_by_key(|it| it.applied())?;
+        Some(Progress { applied: foremost.applied(), cdrs: foremost.read(State::cdrs_made) })
+    }
+
+    fn missed_by(self, node: &NodeHandle) -> Option<String> {
+        let waits = node.cluster().read(|state| state.cdrs_made() - (state.cdrs().len() as u64) < self.cdrs);
+        (waits || node.cluster().applied() < self.applied).then(|| format!("it lags behind {self:?}"))
+    }
+}
+
 /// What is not yet as it should be; `None` if all is well. A call that was refused, and whose refusal nobody has
-/// acknowledged, has an actor for 64·T1 and no record: `lingering` allows that.
-pub fn ails(nodes: &[NodeHandle], members: &[u64], lingering: bool) -> Option<String> {
+/// acknowledged, has an actor for 64·T1 and no record: `lingering` allows that. With `before`, copies need only
+/// have come that far.
+pub fn ails(
+    nodes: &[NodeHandle],
+    members: &[u64],
+    lingering: bool,
+    before: Option<Progress>,
+) -> Option<String> {
     let is_up = |id: &u64| nodes.iter().any(|node| node.cluster().node().0 == *id);
     if let Some(down) = members.iter().find(|id| !is_up(id)) {
         return Some(format!("node {down} is not up"));
@@ -29,7 +55,7 @@ pub fn ails(nodes: &[NodeHandle], members: &[u64], lingering: bool) -> Option<St
         return Some(crowded);
     }
     nodes.iter().find_map(|node| {
-        of_node(node, nodes, lingering).map(|what| format!("node {}: {what}", node.cluster().node()))
+        of_node(node, nodes, lingering, before).map(|what| format!("node {}: {what}", node.cluster().node()))
     })
 }
 
@@ -70,7 +96,12 @@ fn unfit_shards(state: &State, nodes: &[NodeHandle]) -> Option<String> {
         .then(|| format!("node {} has no shard", without.config().id))
 }
 
-fn of_node(node: &NodeHandle, nodes: &[NodeHandle], lingering: bool) -> Option<String> {
+fn of_node(
+    node: &NodeHandle,
+    nodes: &[NodeHandle],
+    lingering: bool,
+    before: Option<Progress>,
+) -> Option<String> {
     let cluster = node.cluster();
     let (live, cdrs) = cluster.read(|state| (state.census().all(), state.cdrs().len()));
     if let Some(home) = cluster.read(homeless) {
@@ -79,6 +110,9 @@ fn of_node(node: &NodeHandle, nodes: &[NodeHandle], lingering: bool) -> Option<S
     let actors: usize = nodes.iter().map(NodeHandle::calls).sum();
     if actors < live || (actors > live && !lingering) {
         return Some(format!("{live} calls live, {actors} actors do"));
+    }
+    if let Some(before) = before {
+        return before.missed_by(node);
     }
     let digest = |node: &NodeHandle| (node.cluster().applied(), node.cluster().read(State::digest));
     let others = nodes.iter().map(digest).collect::<BTreeSet<_>>();

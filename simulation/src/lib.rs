@@ -6,6 +6,7 @@
 pub mod accounts;
 mod branches;
 mod disk;
+mod eavesdropper;
 mod entropy;
 pub mod fault;
 mod frames;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use machine::{Instant, Rng};
 use peer::{
-    Agent, CallRef, Destination, Endpoint, Event, Flow, Guard, Local, Manner, Manners, MediaPorts, Mix,
-    NoMedia, Outcome, Output, Side, Transport,
+    Account, Agent, CallRef, Destination, Endpoint, Event, Flow, Guard, Local, Manner, Manners, MediaPorts,
+    Mix, NoMedia, Outcome, Output, Side, Transport,
 };
 
 use crate::plan::{Placed, sip_of};
@@ -164,6 +164,8 @@ pub struct Peer {
     pub shows_inside: bool,
     /// Whom it lets in, where it wants credentials.
     pub guard: Option<Guard>,
+    /// Who it is, where it is asked.
+    pub account: Option<Account>,
 }
 
 impl Peer {
@@ -177,7 +179,7 @@ impl Peer {
         if self.shows_inside {
             local.lines = &INSIDE;
         }
-        local.guard = self.guard.take();
+        (local.guard, local.account) = (self.guard.take(), self.account.take());
         if transport != Transport::Udp {
             // A connection leads where it leads.
             let placed = [Manner::Route, Manner::StrictRoute, Manner::Port, Manner::Contact];

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use machine::{Instant, Rng};
 use peer::{Manner, Mix};
-use trunk::settings::Probe;
+use trunk::settings::{AuthMethod, Probe};
 use trunk::{Emergency, Gateway, Name, Resource, SipTarget, Trunk};
 
 use crate::accounts;
@@ -321,6 +321,10 @@ impl Plan {
         pbx.settings.access.networks = vec!["10.0.1.0/24".parse().expect("a network")];
         pbx.settings.limits.concurrent = Some(limit.unwrap_or(self.limit));
         pbx.settings.media = self.variety.trunk_media();
+        if let Some(account) = self.account() {
+            pbx.accounts = vec![accounts::given(&account.username)];
+            pbx.settings.access.auth = vec![AuthMethod::Digest];
+        }
         if self.prepaid().is_some() {
             (pbx.tenant, pbx.tariff) = (Some(prepaid::tenant()), Some(prepaid::tariff()));
         }
@@ -352,6 +356,13 @@ impl Plan {
         // As the node that is told keeps them.
         let seal = auth::Seal::new(&SECRET);
         all.map(|it| it.with_passwords_kept(DOMAIN, &seal)).collect()
+    }
+
+    /// What callers prove themselves with, where their address is not enough.
+    pub fn account(&self) -> Option<peer::Account> {
+        let one_of = if self.shard_size > 0 { 5 } else { 25 };
+        (self.seed % one_of == 4)
+            .then(|| peer::Account { username: "pbx".to_owned(), password: accounts::password("pbx") })
     }
 
     /// How calls are paid. An older program knows of no money.

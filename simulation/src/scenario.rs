@@ -16,8 +16,9 @@ use trunk::settings::PortRange;
 
 use crate::accounts::{self, Settled};
 use crate::branches::Branches;
+use crate::eavesdropper::{self, Eavesdropper};
 use crate::fault::{Kind, Site, perform};
-use crate::healing::ails;
+use crate::healing::{Progress, ails};
 use crate::invariants::{
     Oracle, View, Violation, all, judge, left, live_number, menus, of_accounts, sound, talk,
 };
@@ -144,9 +145,23 @@ fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> 
     invariants.extend(settled.into_iter().flat_map(|settled| of_accounts(plan, settled, world)));
     let oracle = Arc::new(Oracle::new(invariants, world.trace.clone()));
     let (watch, ways) = (oracle.clone(), Mutex::new(PeerBehaviour::new(world.effects.clone())));
+    let eavesdropper = plan.account().map(|_| Mutex::new(Eavesdropper::new(plan, world.wire.clone())));
     world.wire.watch(Arc::new(move |at, life, way, bytes| {
+        let letter = SipText::read(bytes);
+        if let Some((eavesdropper, letter)) = eavesdropper.as_ref().zip(letter.as_ref()) {
+            let found = eavesdropper.lock().unwrap_or_else(PoisonError::into_inner).sees(
+                at,
+                life.node(),
+                way,
+                (letter, bytes),
+            );
+            found.into_iter().for_each(|found| watch.found(at, eavesdropper::CLAUSE, found));
+        }
+        if Eavesdropper::is_party(way) {
+            return;
+        }
         watch.sent(at, life, way, bytes);
-        if let Some(letter) = SipText::read(bytes) {
+        if let Some(letter) = letter {
             ways.lock().unwrap_or_else(PoisonError::into_inner).sees(&letter, life.node() == 0);
         }
     }));
@@ -167,7 +182,8 @@ fn society(plan: &Plan, world: &mut World) -> Vec<Peer> {
     let peers = callers.chain(callees).map(|(at, tcp, mix, calls, guard)| {
         let transport = if tcp { peer::Transport::Tcp } else { peer::Transport::Udp };
         let shows_inside = plan.variety.insides;
-        Peer { at, transport, mix: mix.clone(), rng: rng(), calls, shows_inside, guard }
+        let account = plan.account().filter(|_| plan::is_caller(at.ip()));
+        Peer { at, transport, mix: mix.clone(), rng: rng(), calls, shows_inside, guard, account }
     });
     peers.collect()
 }
@@ -342,9 +358,12 @@ async fn leftovers(site: &mut Site<'_>, before: &[usize]) -> Option<String> {
 /// Waits until all is well again.
 async fn heal(site: &mut Site<'_>, at_most: Duration, lingering: bool) -> Result<(), String> {
     let clock = site.world.clock.clone();
-    let deadline = clock.now() + at_most;
+    let (deadline, mut before) = (clock.now() + at_most, None);
     loop {
-        let Some(ails) = ails(&site.members.alive(), &site.members.ids(), lingering) else {
+        if lingering && before.is_none() && clock.now() + CATCH_UP >= deadline {
+            before = Progress::of(&site.members.alive());
+        }
+        let Some(ails) = ails(&site.members.alive(), &site.members.ids(), lingering, before) else {
             return Ok(());
         };
         if clock.now() >= deadline {
@@ -369,6 +388,8 @@ fn left(site: &Site<'_>) -> Option<u32> {
 
 const HEALS: &str = "liveness: all is well 30 s after faults have stopped";
 const HEAL_MAX: Duration = Duration::from_secs(30);
+/// Copies that were never level until so shortly before that need only come as far as the foremost is then.
+const CATCH_UP: Duration = Duration::from_secs(2);
 /// A refusal that nobody acknowledges is repeated for 64·T1, and CDRs are written after it.
 const LINGER_MAX: Duration = Duration::from_secs(45);
 /// How long accounts are seen to be registered.

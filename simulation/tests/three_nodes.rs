@@ -86,6 +86,7 @@ fn seeds_that_have_found_something_find_it_no_more() {
         "753", // A redirect was on record and its node lost before it said ACK: nobody did, and the server repeated it.
         "408", // A join was said to be done by the vote that an earlier node of that id still had, and was about to lose.
         "113", // A leader that had begun anew amid its own removal left that half done.
+        "654", // A refusal that nobody acknowledged kept a node that stopped from handing over, and it ended all its calls.
         "470", // A voter that had slept while all others were replaced took no link from the node that led by then.
     ];
     for seed in seeds {

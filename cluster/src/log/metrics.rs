@@ -1,6 +1,7 @@
 //! How often the log was made durable, and how long that took.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Upper bounds of the buckets, in microseconds; above the last there is one more.
@@ -13,6 +14,8 @@ pub struct SyncMetrics {
     buckets: [AtomicU64; SYNC_BOUNDS_US.len() + 1],
     sum_ns: AtomicU64,
     bytes: AtomicU64,
+    /// Those of all logs of the node.
+    whole: OnceLock<Arc<SyncMetrics>>,
 }
 
 /// The counters at one moment.
@@ -37,6 +40,14 @@ impl SyncMetrics {
         }
         self.sum_ns.fetch_add(took.as_nanos() as u64, Relaxed);
         self.bytes.fetch_add(bytes as u64, Relaxed);
+        if let Some(whole) = self.whole.get() {
+            whole.record(took, bytes);
+        }
+    }
+
+    /// From now on each write counts there, too.
+    pub(crate) fn count_in(&self, whole: &Arc<SyncMetrics>) {
+        self.whole.get_or_init(|| whole.clone());
     }
 
     /// Reads the counters.

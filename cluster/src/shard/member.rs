@@ -60,6 +60,7 @@ impl Member {
         let mut chance = chance(&seams);
         let log = Log::open(seams.disk.clone(), seams.clock.clone(), config.segment_len, chance.next_u64());
         let log = log.await.map_err(RaftError::Log)?;
+        log.syncs().count_in(&main.syncs);
         let (state, place) = find_snapshot(&*seams.disk, ShardState::from_snapshot)?;
         // No heartbeat makes up for a lost word of a commit.
         let proposer = main.proposer.beside(Pace { resend: config.detect / 2, ..config.pace });

@@ -16,6 +16,7 @@ use super::upkeep::{EarlyFrames, Upkeep};
 use super::{Audience, ShardCommand, ShardId, ShardState, files, next_step};
 use crate::cluster::{Config, Seams};
 use crate::command::Command;
+use crate::log::{SyncMetrics, SyncSample};
 use crate::proposer::{Backlog, Proposer, Urgency};
 use crate::raft::{Group, Leader};
 use crate::replica::Replica;
@@ -29,6 +30,8 @@ pub(crate) struct MainGroup {
     pub(crate) replica: Arc<Replica>,
     pub(crate) proposer: Proposer,
     pub(crate) audience: Audience,
+    /// The writes of its log and of theirs.
+    pub(crate) syncs: Arc<SyncMetrics>,
 }
 
 impl MainGroup {
@@ -202,6 +205,11 @@ impl Shards {
         } else {
             self.main.proposer.propose(home, epoch, call, command, urgency);
         }
+    }
+
+    /// How the writes of all logs went.
+    pub(crate) fn syncs(&self) -> SyncSample {
+        self.main.syncs.sample()
     }
 
     /// How much waits to be committed in groups that answer.

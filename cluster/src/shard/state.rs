@@ -110,7 +110,9 @@ impl ShardState {
     fn admit(&mut self, shard: ShardId, id: CallId, home: (HomeId, Epoch), admit: &Arc<Admit>) -> Outcome {
         let nonce = admit.proof.as_ref().map(Nonce::of);
         let Some(admitted) = Admitted::new(shard, id, home, admit) else { return Outcome::Elsewhere };
-        if nonce.is_some_and(|it| !shard.is_named_by(it.1) || !self.spent.take(&it.any_use(), self.time)) {
+        let mut is_first =
+            |it: Nonce| self.spent.take(&it.any_use(), self.time) || planted("shard-nonce-forgotten");
+        if nonce.is_some_and(|it| !shard.is_named_by(it.1) || !is_first(it)) {
             return Outcome::Elsewhere;
         }
         let tokens = admitted.tokens();

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use call::NodeId;
 use machine::ClusterTime;
+use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Resources, SipTarget};
 
@@ -185,7 +186,7 @@ impl State {
 
     /// Makes a use of a nonce; false if it was made before.
     pub(super) fn take_proof(&mut self, proof: &auth::Use) -> bool {
-        if super::escrow::borrower(self, proof).is_some() {
+        if super::escrow::borrower(self, proof).is_some() && !planted("nonce-not-recalled") {
             return false;
         }
 

@@ -139,6 +139,9 @@ impl Escrow<'_> {
 
     /// The same for its nonce.
     pub(super) fn free_nonce(&mut self, proof: &auth::Use) -> bool {
+        if planted("nonce-not-recalled") {
+            return false;
+        }
         let (nonce, now) = (Nonce::of(proof), self.state.time);
         let Some(shard) = borrower(self.state, proof).and_then(|id| self.state.shards.all.get_mut(&id))
         else {

@@ -1,12 +1,13 @@
 //! Shards, over links in memory and in virtual time: limits stay exact, and calls outlive nodes, shards and disks.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use call::{Admit, CallCommand, CallId, LimitedBy, NodeId, Outcome as Said};
 use cluster::shard::ShardId;
 use cluster::{CdrFilter, Command, Outcome, Seat, State, Urgency};
 use env::{Disk as _, Purpose};
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use trunk::{Resource, Scope};
 
 use crate::balances::{tariff, tenant};
@@ -302,5 +303,60 @@ fn the_setting_comes_and_goes_node_by_node_and_calls_stay() {
             }
             assert_eq!((shards(&nodes).len(), kept(&nodes)), (expected, (first as usize + 60, 0)));
         }
+    });
+}
+
+#[test]
+fn a_limit_that_too_many_want_is_used_to_99_percent_while_a_borrower_dies() {
+    const LIMIT: u32 = 400;
+    for count in [9, 15] {
+        virtually(|| async move {
+            let mut nodes =
+                sharded(count, vec![trunk("t", |it| it.settings.limits.concurrent = Some(LIMIT))]).await;
+            // The last shard borrows, loses its leader, and has no calls from then on.
+            calls(&nodes, &[count], 0..1).await;
+            ask(&nodes, count, 0, end(200, 1_800_000_002_000)).await;
+            assert!(read(&nodes, |state| state.shards().lent(&pbx())) >= 32);
+            nodes.kill(count - 2);
+            // 500 calls a second that last 1.6 s want twice the limit. Callers count: from their yes until they hang up.
+            let up = Cell::new(0);
+            let one = async |number: u64| {
+                let node = 1 + number % (count - 3);
+                pause(number * 2).await;
+                if call(&nodes, node, number, |_| ()).await == Said::Target(0) {
+                    up.set(up.get() + 1);
+                    assert!(up.get() <= LIMIT);
+                    pause(1_100 + number * 617 % 1_000).await;
+                    up.set(up.get() - 1);
+                    ask(&nodes, node, number, end(487, 0)).await;
+                }
+            };
+            let look = async |ms: u64| {
+                pause(ms).await;
+                read(&nodes, |state| state.usage(&pbx()).concurrent)
+            };
+            let (_, used) =
+                join(join_all((1..2_000).map(one)), join_all((1_200..4_000).step_by(7).map(look))).await;
+            let share = f64::from(used.iter().sum::<u32>()) / f64::from(LIMIT) / used.len() as f64;
+            println!("{count} nodes: {share}");
+            assert!(share >= 0.99, "{count} nodes: {share}");
+            pause(500).await;
+            assert_eq!(read(&nodes, |state| state.usage(&pbx()).concurrent), 0);
+        });
+    }
+}
+
+#[test]
+fn the_writes_of_a_shard_count_among_those_of_its_node() {
+    virtually(|| async {
+        let nodes = sharded(9, Vec::new()).await;
+        calls(&nodes, &[9], 0..1).await;
+        let before = nodes.node(9).status().syncs.count;
+        // Each waits for a write of its own. A node without a vote writes the main log with a heartbeat only.
+        for number in 1..=20 {
+            call(&nodes, 9, number, |_| ()).await;
+        }
+        pause(20).await;
+        assert!(nodes.node(9).status().syncs.count - before >= 20);
     });
 }

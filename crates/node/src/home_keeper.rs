@@ -109,9 +109,18 @@ impl HomeKeeper {
     /// Gives a home to the node that should have it: silence first, then the word that it is free. Its calls
     /// notice nothing; those of this node's own address are adopted by others, and told by re-INVITE. False if it stays.
     pub(crate) async fn share_homes(&self) -> bool {
+        self.give_up(|own| self.may_close(own)).await
+    }
+
+    /// The same, where time is up: refusals that nobody has acknowledged are not waited for.
+    pub(crate) async fn share_homes_now(&self) -> bool {
+        self.give_up(|own| !self.site.cluster.is_rooted(own)).await
+    }
+
+    async fn give_up(&self, may_close: impl FnOnce(HomeId) -> bool) -> bool {
         let _one_at_a_time = self.moves.sharing.lock().await;
         let Some(Leaving { id, epoch, is_own }) = self.site.cluster.to_yield() else { return false };
-        if is_own && !self.may_close(id) {
+        if is_own && !may_close(id) {
             return false;
         }
         self.site.cluster.cluster().shards().gather(id).await;

@@ -12,6 +12,7 @@ use call::{CallId, Context, Input, NodeId};
 use cluster::Health;
 use env::BoxFuture;
 use machine::Rng;
+use machine::museum::planted;
 use media::PortRangeError;
 use thiserror::Error;
 use trunk::{Party, Plan, Resource, SipTarget, Transport};
@@ -321,7 +322,8 @@ impl NodeHandle {
         &self.parts.site.metrics
     }
 
-    /// Takes no new calls, waits until those that go on have ended, at most `limit`, then ends the rest.
+    /// Takes no new calls, waits until those that go on have ended, at most `limit`, then ends those that no
+    /// other node can take.
     pub async fn drain(&self, limit: Duration) {
         let parts = &self.parts;
         // Homes first, with their calls: until each has moved, it takes new calls too.
@@ -338,11 +340,27 @@ impl NodeHandle {
         if self.wait_for_calls(limit).await {
             return;
         }
-        tracing::warn!(calls = parts.calls.len(), "drain: ending the calls that are left");
-        for call in parts.calls.ids() {
-            parts.calls.tell(call, Msg::input(Input::Hangup("node drains")));
+        let cluster = &parts.site.cluster;
+        let own = cluster
+            .to_yield()
+            .filter(|home| home.is_own && cluster.may_speak() && !planted("drain-ends-all"));
+        let movable = own.map(|home| cluster.movable(home.id)).unwrap_or_default();
+        if !movable.is_empty() && !self.end_calls(|call| !movable.contains(call)).await {
+            self.within(MOVE_MAX, parts.keeper.share_homes_now()).await;
         }
-        self.wait_for_calls(GOODBYE).await;
+        self.end_calls(|_| true).await;
+    }
+
+    /// Ends some calls; gives whether none at all is left soon after.
+    async fn end_calls(&self, is_meant: impl Fn(&CallId) -> bool) -> bool {
+        let meant: Vec<CallId> = self.parts.calls.ids().into_iter().filter(is_meant).collect();
+        if !meant.is_empty() {
+            tracing::warn!(calls = meant.len(), "drain: ending the calls that are left");
+        }
+        for call in meant {
+            self.parts.calls.tell(call, Msg::input(Input::Hangup("node drains")));
+        }
+        self.wait_for_calls(GOODBYE).await
     }
 
     /// Ends the node: actors stop, the log is closed.

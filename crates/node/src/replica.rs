@@ -1,10 +1,11 @@
 //! The replicated state's side of a node: opening it, proposing to it, looking into it.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use call::{CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Incarnation, InviteKey};
+use call::{CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Incarnation, InviteKey, Phase};
 use call::{NodeId, Secret, Side};
 use cluster::{Cluster, Command, DrainedUntil, FloatingHome, Health, Held, Outcome, Seams, State, Urgency};
 use env::{Disk, DiskOp, Lane, Purpose};
@@ -222,18 +223,15 @@ impl Replica {
 
     /// Whether a call of a home has a party that may not be told by re-INVITE where it goes.
     pub(crate) fn is_rooted(&self, home: HomeId) -> bool {
-        let forbids = |resources: &Resources, party: &Party| {
-            let settings = match party {
-                Party::Trunk { name, .. } => resources.trunks.get(name).map(|trunk| &trunk.settings),
-                Party::Gateway { name } => resources.gateways.get(name).map(|gateway| &gateway.settings),
-            };
-            settings.is_some_and(|settings| settings.media.reinvite == Reinvite::Never)
-        };
         let resources = self.resources();
-        self.records(home).iter().any(|record| {
-            let callee = record.attempts.last().map(|tried| &tried.party);
-            std::iter::once(&record.admit.party).chain(callee).any(|it| forbids(&resources, it))
-        })
+        self.records(home).iter().any(|record| is_rooted(record, &resources))
+    }
+
+    /// The calls of a home that another could adopt without loss: they are answered, and both parties may be told.
+    pub(crate) fn movable(&self, home: HomeId) -> BTreeSet<CallId> {
+        let (resources, records) = (self.resources(), self.records(home));
+        let answered = records.iter().filter(|it| matches!(it.phase, Phase::Answered { .. }));
+        answered.filter(|it| !is_rooted(it, &resources)).map(|it| it.id).collect()
     }
 
     /// Says that this node has fallen silent for a home. False if nobody takes it.
@@ -341,4 +339,16 @@ async fn secret(disk: &dyn Disk, rng: &mut Rng) -> io::Result<[u8; 16]> {
     );
     told.await.map_err(|_| io::Error::from(io::ErrorKind::Interrupted))??;
     Ok(key)
+}
+
+/// Whether a party of a call forbids re-INVITEs.
+fn is_rooted(record: &CallRecord, resources: &Resources) -> bool {
+    let forbids = |party: &Party| {
+        let settings = match party {
+            Party::Trunk { name, .. } => resources.trunks.get(name).map(|trunk| &trunk.settings),
+            Party::Gateway { name } => resources.gateways.get(name).map(|gateway| &gateway.settings),
+        };
+        settings.is_some_and(|settings| settings.media.reinvite == Reinvite::Never)
+    };
+    forbids(&record.admit.party) || record.attempts.last().is_some_and(|tried| forbids(&tried.party))
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use machine::{Instant, Machine, Timers};
 
+use crate::digest::is_stale;
 use crate::early::Heard;
 use crate::local::{CallRef, Event, Flow, Local, Output};
 use crate::manners::Manner;
@@ -16,6 +17,9 @@ use crate::sdp::Audio;
 use crate::session::{Dialog, Happened, Session};
 use crate::violation::Violation;
 use crate::writer::Request;
+
+/// After so many INVITEs a caller does not believe any more that its nonce was too old.
+const INVITES_MAX: u32 = 4;
 
 /// What happens to a caller or a callee.
 #[derive(Debug)]
@@ -195,9 +199,11 @@ impl Caller {
         self.invite = Some(pending);
     }
 
-    /// Calls again with credentials, if the first INVITE was refused for want of them (RFC 3261 §22.2).
+    /// Calls again with credentials, if the first INVITE was refused for want of them (RFC 3261 §22.2), or a later one for
+    /// its nonce alone (RFC 7616 §3.3).
     fn proves(&mut self, now: Instant, refusal: &Message) -> bool {
-        if self.state != State::Calling || self.invite_cseq > 1 {
+        let invites_max = if is_stale(refusal) { INVITES_MAX } else { 2 };
+        if self.state != State::Calling || self.invite_cseq >= invites_max {
             return false;
         }
         let account = self.session.local.account.as_ref();

@@ -136,6 +136,11 @@ fn field<'a>(claim: &'a str, name: &str) -> Option<&'a str> {
     found.map(|(_, value)| value.trim_matches('"'))
 }
 
+/// Whether a refusal says that the password was right, and the nonce can't be used.
+pub(crate) fn is_stale(refusal: &Message) -> bool {
+    refusal.challenges.iter().filter_map(|it| field(it, "stale")).any(|it| it.eq_ignore_ascii_case("true"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

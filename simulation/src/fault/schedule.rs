@@ -72,7 +72,7 @@ pub fn draw_only(rng: &mut Rng, plan: &Plan, kind: Kind) -> Vec<Fault> {
 
 /// A kind, those that do one thing at a time more often than those that meet every datagram.
 fn kind(rng: &mut Rng) -> Kind {
-    let kinds = || Kind::ALL.into_iter().filter(|kind| is_drawn(*kind));
+    let kinds = || Kind::all().filter(|kind| is_drawn(*kind));
     let all: u64 = kinds().map(weight).sum();
     let mut drawn = rng.below(all);
     let mut found = kinds().skip_while(|kind| {
@@ -176,7 +176,7 @@ fn mistakes(plan: &Plan) -> Vec<Fault> {
         Mood::Calm => 1,
         Mood::Stormy | Mood::Rare => 1 + rng.below(3),
     };
-    let kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| kind.is_mistake()).collect();
+    let kinds: Vec<Kind> = Kind::all().filter(|kind| kind.is_mistake()).collect();
     let storm_ms = CALM.since(FIRST).as_millis() as u64 - 1_000;
     let one = |_| {
         let kind = kinds[rng.below(kinds.len() as u64) as usize];
@@ -365,7 +365,7 @@ mod tests {
         let mut rng = Rng::from_u64(1);
         let mut drawn: BTreeMap<Kind, u64> = BTreeMap::new();
         (0..20_000).for_each(|_| *drawn.entry(kind(&mut rng)).or_default() += 1);
-        for kind in Kind::ALL {
+        for kind in Kind::all() {
             let found = drawn.get(&kind).is_some_and(|times| *times > 50);
             assert_eq!(found, is_drawn(kind), "{kind}");
         }

@@ -145,6 +145,8 @@ impl NothingEarly {
             }
             (Start::Response(..200), "INVITE") if !to_callee => Some(Promise::Trying),
             (Start::Response(200..300), "INVITE") if !to_callee => Some(Promise::Answer),
+            // A late copy of the INVITE without credentials is asked for them, whatever came of the next.
+            (Start::Response(407), "INVITE") if letter.cseq.0 == 1 => None,
             (Start::Response(300..), "INVITE") if !to_callee => Some(Promise::Refusal),
             (Start::Response(200..300), "BYE") => Some(Promise::Bye),
             (Start::Response(200..300), "CANCEL") if !to_callee => Some(Promise::Cancel),

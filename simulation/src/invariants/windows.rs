@@ -32,7 +32,9 @@ impl CountedOnce {
     fn see(&mut self, state: &State) {
         let counts = |cdr: &Cdr| {
             let called = number_in(cdr.facts.to.as_bytes());
-            !cdr.attempts.is_empty() && !called.is_some_and(|number| self.variety.is_emergency(number))
+            // Of a call that was lost with its shard nobody knows whom it tried.
+            (!cdr.attempts.is_empty() || cdr.reason.ends_with("lost with most of its nodes"))
+                && !called.is_some_and(|number| self.variety.is_emergency(number))
         };
         for (number, cdr) in state.cdrs().filter(|(_, cdr)| counts(cdr)) {
             let of = if cdr.linked.is_some() { &mut self.forwarded } else { &mut self.admitted };

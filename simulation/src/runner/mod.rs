@@ -21,7 +21,7 @@ pub use ladder::Ladder;
 
 const USAGE: &str = "\
 usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faults 0,2] [--calls N] [--trace FILE] [--digest]
-                      [--svg FILE [--call N]] [--log FILTER]
+                      [--shard-size 0|3|5] [--svg FILE [--call N]] [--log FILTER]
                                        one world; says what was wrong, and shows the call that it befell. --log info (or
                                        cluster=debug, …) has what the nodes log on stderr
        banyan-sim replay --seed N …    the same
@@ -61,7 +61,7 @@ pub fn main(words: &[String]) -> ExitCode {
         ("coverage", None, Some(seeds)) => sweep::sweep(seeds.clone(), &arguments, false),
         ("shrink", Some(seed), None) => shrink::shrink(seed, &arguments.cut),
         ("faults", None, None) => {
-            for kind in Kind::ALL {
+            for kind in Kind::all() {
                 let (name, words) = kind.words();
                 println!("{name:16} {words}");
             }

@@ -69,7 +69,7 @@ impl Seen {
 
     fn table(&self) -> String {
         let mut lines = vec![format!("{:16} {:>9} {:>6}", "fault", "effects", "seeds")];
-        for kind in Kind::ALL {
+        for kind in Kind::all() {
             let (times, seeds) = self.effects.get(&kind).copied().unwrap_or_default();
             lines.push(format!("{:16} {times:>9} {seeds:>6}", kind.name()));
         }

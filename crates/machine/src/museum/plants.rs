@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 129] = [
+pub static PLANTS: [Plant; 132] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -312,6 +312,9 @@ pub static PLANTS: [Plant; 129] = [
         "an operator who names the wrong one",
         73,
     ),
+    plant("drain-ends-all", "one call that can't move ends all others of a node that stops", "I-8", 654),
+    of_shards("nonce-not-recalled", "the main group uses a nonce that it has lent", "I-54", 4),
+    of_shards("shard-nonce-forgotten", "a shard lets a second call in with the same nonce", "I-54", 4),
     of_shards("letters-read-twice", "mail between groups that comes again is read again", "I-28, I-52", 3),
     of_shards("token-spent-twice", "a shard keeps the token of a call that it lets in", "I-52", 2),
     of_shards("returned-tokens-kept", "a shard keeps the tokens that it says it has returned", "I-52", 2),

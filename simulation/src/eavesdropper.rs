@@ -1,0 +1,83 @@
+//! I-54: a use of a nonce lets one call in (RFC 7616 §3.4). Somebody in the callers' network reads their INVITEs. As soon as
+//! one is let in, it shows the same credentials to another node, which may not have heard of the call yet.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use machine::Instant;
+
+use crate::life::Life;
+use crate::network::{Way, Wire};
+use crate::plan::{self, Plan};
+use crate::sip_text::{SipText, Start, header};
+use crate::variety::Variety;
+
+pub(crate) const CLAUSE: &str = "I-54 credentials that were shown once let nobody else in";
+
+/// What it has read, and where it shows that.
+pub(crate) struct Eavesdropper {
+    wire: Arc<Wire>,
+    nodes: u64,
+    variety: Variety,
+    /// Its copy of each INVITE with credentials, by its call and its CSeq; none once it is sent.
+    copies: BTreeMap<(u32, u32), Option<Bytes>>,
+}
+
+impl Eavesdropper {
+    pub(crate) fn new(plan: &Plan, wire: Arc<Wire>) -> Eavesdropper {
+        Eavesdropper { wire, nodes: plan.nodes, variety: plan.variety, copies: BTreeMap::new() }
+    }
+
+    /// Whether a message is its own, or for it. Those belong to no call of the plan.
+    pub(crate) fn is_party(way: Way) -> bool {
+        way.from == address() || way.to == address()
+    }
+
+    /// A node or a peer sends a message; gives what is wrong with that.
+    pub(crate) fn sees(
+        &mut self,
+        at: Instant,
+        sender: u64,
+        way: Way,
+        (letter, bytes): (&SipText<'_>, &[u8]),
+    ) -> Option<String> {
+        // A call for help is put through whatever it shows (I-27).
+        let number =
+            letter.number.filter(|it| !self.variety.is_emergency(*it) && letter.cseq.1 == "INVITE")?;
+        match letter.start {
+            Start::Response(..300) if way.to == address() => {
+                return Some(format!("node {sender} lets in a copy of call #{number}"));
+            }
+            Start::Response(..300) if plan::is_caller(way.to.ip()) => {
+                let copy = self.copies.get_mut(&(number, letter.cseq.0))?.take()?;
+                let other =
+                    (sender + u64::from(number) % self.nodes.saturating_sub(1).max(1)) % self.nodes + 1;
+                let (wire, door) = (self.wire.clone(), plan::sip_of(plan::node(other)));
+                self.wire.schedule(at, Box::new(move || wire.send(&Life::of_peers(), address(), door, copy)));
+            }
+            Start::Request(_) if plan::is_caller(way.from.ip()) && way.from != address() => {
+                self.copies.entry((number, letter.cseq.0)).or_insert_with(|| copy_of(number, bytes));
+            }
+            Start::Request(_) | Start::Response(_) => {}
+        }
+        None
+    }
+}
+
+/// Another call with the same Request-URI and credentials.
+fn copy_of(number: u32, invite: &[u8]) -> Option<Bytes> {
+    let (proof, to, from) = (header(invite, "Proxy-Authorization")?, header(invite, "To")?, address());
+    let request = std::str::from_utf8(invite).ok()?.lines().next()?;
+    let copy = format!(
+        "{request}\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKcopy{number}\r\nMax-Forwards: 70\r\n\
+         From: <sip:+31201234567@{from}>;tag=copy\r\nTo: {to}\r\nCall-ID: copy-{number}\r\nCSeq: 1 INVITE\r\n\
+         Contact: <sip:copy@{from}>\r\nProxy-Authorization: {proof}\r\nContent-Length: 0\r\n\r\n"
+    );
+    Some(copy.into())
+}
+
+fn address() -> SocketAddr {
+    plan::caller(65)
+}
