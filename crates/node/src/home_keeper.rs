@@ -11,6 +11,7 @@ use ::media::PortPool;
 use call::{CallId, CallRecord, Context, HomeId, Phase};
 use cluster::Held;
 use futures::future::select;
+use machine::Instant;
 use machine::museum::planted;
 use tokio::sync::Notify;
 
@@ -39,6 +40,8 @@ const OPEN_ENDS_MAX: Duration = Duration::from_secs(1);
 const OPEN_ENDS_POLL: Duration = Duration::from_millis(20);
 /// How often what its calls proposed is waited for.
 const LAST_ROUNDS: usize = 2;
+/// For so long a refusal that is not acknowledged keeps an address: it was sent three times (RFC 3261 §17.2.1).
+const REFUSALS_MAX: Duration = Duration::from_secs(2);
 
 /// Takes and leaves homes as the cluster gives them.
 pub(crate) struct HomeKeeper {
@@ -68,6 +71,8 @@ pub(crate) struct Moves {
     yielding: Mutex<Option<HomeId>>,
     /// Held while a home is being given away.
     sharing: tokio::sync::Mutex<()>,
+    /// Since when every recorded call at its own address could be adopted.
+    movable_since: Mutex<Option<Instant>>,
     /// Whether a home waits for calls that a shard has.
     awaits: AtomicBool,
     /// Whether the node has said that it stops.
@@ -109,18 +114,12 @@ impl HomeKeeper {
     /// Gives a home to the node that should have it: silence first, then the word that it is free. Its calls
     /// notice nothing; those of this node's own address are adopted by others, and told by re-INVITE. False if it stays.
     pub(crate) async fn share_homes(&self) -> bool {
-        self.give_up(|own| self.may_close(own)).await
-    }
-
-    /// The same, where time is up: refusals that nobody has acknowledged are not waited for.
-    pub(crate) async fn share_homes_now(&self) -> bool {
-        self.give_up(|own| !self.site.cluster.is_rooted(own)).await
-    }
-
-    async fn give_up(&self, may_close: impl FnOnce(HomeId) -> bool) -> bool {
         let _one_at_a_time = self.moves.sharing.lock().await;
-        let Some(Leaving { id, epoch, is_own }) = self.site.cluster.to_yield() else { return false };
-        if is_own && !may_close(id) {
+        let Some(Leaving { id, epoch, is_own }) = self.site.cluster.to_yield() else {
+            *lock(&self.moves.movable_since) = None;
+            return false;
+        };
+        if is_own && !self.may_close(id) {
             return false;
         }
         self.site.cluster.cluster().shards().gather(id).await;
@@ -140,9 +139,14 @@ impl HomeKeeper {
     /// may be told by re-INVITE who has adopted its calls. Until then they end by themselves.
     fn may_close(&self, home: HomeId) -> bool {
         let readiness = &self.site.readiness;
-        (readiness.is_drained() || readiness.is_draining())
-            && self.calls.in_setup() == 0
-            && !self.site.cluster.is_rooted(home)
+        let (cluster, now) = (&self.site.cluster, self.site.now());
+        let may_move =
+            (readiness.is_drained() || readiness.is_draining()) && cluster.mobility(home).staying.is_empty();
+        // What is in set-up and has no record is about to get one, or was refused and waits for its ACK.
+        let mut since = lock(&self.moves.movable_since);
+        *since = (may_move && cluster.may_speak()).then(|| since.unwrap_or(now));
+        let has_waited = since.is_some_and(|at| now.since(at) >= REFUSALS_MAX);
+        may_move && (self.calls.in_setup() == 0 || (has_waited && !planted("refusal-holds-the-home")))
     }
 
     /// Hears nothing more at a home, and says what is left to say there: what was proposed before is applied now

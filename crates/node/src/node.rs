@@ -12,7 +12,6 @@ use call::{CallId, Context, Input, NodeId};
 use cluster::Health;
 use env::BoxFuture;
 use machine::Rng;
-use machine::museum::planted;
 use media::PortRangeError;
 use thiserror::Error;
 use trunk::{Party, Plan, Resource, SipTarget, Transport};
@@ -341,19 +340,15 @@ impl NodeHandle {
             return;
         }
         let cluster = &parts.site.cluster;
-        let own = cluster
-            .to_yield()
-            .filter(|home| home.is_own && cluster.may_speak() && !planted("drain-ends-all"));
-        let movable = own.map(|home| cluster.movable(home.id)).unwrap_or_default();
-        if !movable.is_empty() && !self.end_calls(|call| !movable.contains(call)).await {
-            self.within(MOVE_MAX, parts.keeper.share_homes_now()).await;
+        let own = cluster.to_yield().filter(|home| home.is_own && cluster.may_speak());
+        let calls = own.map(|home| cluster.mobility(home.id)).unwrap_or_default();
+        if calls.movable == 0 || !self.end_calls(calls.staying).await {
+            self.end_calls(parts.calls.ids()).await;
         }
-        self.end_calls(|_| true).await;
     }
 
     /// Ends some calls; gives whether none at all is left soon after.
-    async fn end_calls(&self, is_meant: impl Fn(&CallId) -> bool) -> bool {
-        let meant: Vec<CallId> = self.parts.calls.ids().into_iter().filter(is_meant).collect();
+    async fn end_calls(&self, meant: Vec<CallId>) -> bool {
         if !meant.is_empty() {
             tracing::warn!(calls = meant.len(), "drain: ending the calls that are left");
         }

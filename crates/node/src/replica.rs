@@ -1,6 +1,5 @@
 //! The replicated state's side of a node: opening it, proposing to it, looking into it.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -221,17 +220,13 @@ impl Replica {
         })
     }
 
-    /// Whether a call of a home has a party that may not be told by re-INVITE where it goes.
-    pub(crate) fn is_rooted(&self, home: HomeId) -> bool {
-        let resources = self.resources();
-        self.records(home).iter().any(|record| is_rooted(record, &resources))
-    }
-
-    /// The calls of a home that another could adopt without loss: they are answered, and both parties may be told.
-    pub(crate) fn movable(&self, home: HomeId) -> BTreeSet<CallId> {
+    /// Which calls of a home another could adopt without loss.
+    pub(crate) fn mobility(&self, home: HomeId) -> Mobility {
         let (resources, records) = (self.resources(), self.records(home));
-        let answered = records.iter().filter(|it| matches!(it.phase, Phase::Answered { .. }));
-        answered.filter(|it| !is_rooted(it, &resources)).map(|it| it.id).collect()
+        let stays =
+            |it: &&Arc<CallRecord>| matches!(it.phase, Phase::Ringing { .. }) || is_rooted(it, &resources);
+        let staying: Vec<CallId> = records.iter().filter(stays).map(|it| it.id).collect();
+        Mobility { movable: records.len() - staying.len(), staying }
     }
 
     /// Says that this node has fallen silent for a home. False if nobody takes it.
@@ -339,6 +334,15 @@ async fn secret(disk: &dyn Disk, rng: &mut Rng) -> io::Result<[u8; 16]> {
     );
     told.await.map_err(|_| io::Error::from(io::ErrorKind::Interrupted))??;
     Ok(key)
+}
+
+/// The calls at a node's own address.
+#[derive(Default)]
+pub(crate) struct Mobility {
+    /// How many are answered, with parties that may be told of another address.
+    pub(crate) movable: usize,
+    /// The others.
+    pub(crate) staying: Vec<CallId>,
 }
 
 /// Whether a party of a call forbids re-INVITEs.

@@ -46,12 +46,20 @@ struct Lane {
 
 /// A batch of this size leaves at once: longer ones gain nothing.
 const FULL: usize = 64;
-/// So many ACKs wait for the right to speak; with the next, all are forgotten.
+/// So many datagrams wait for the right to speak; with the next, all are forgotten.
 const WAITING_MAX: usize = 1024;
+
+/// Whether a message is worth saying late. Nobody repeats an ACK; and a BYE that comes again may find the address with another
+/// node, which knows nothing of the call.
+fn stays_true(message: &[u8]) -> bool {
+    let is_of_bye = |line: &[u8]| line.starts_with(b"CSeq:") && line.ends_with(b" BYE\r");
+    message.starts_with(b"ACK ")
+        || (message.starts_with(b"SIP/2.0 200 ") && message.split(|it| *it == b'\n').any(is_of_bye))
+}
 
 impl Outbox {
     /// An outbox without sockets. `may_speak` is asked before each batch; what may not leave is forgotten, since its
-    /// transaction repeats it or it was true for that moment only. But an ACK, which nobody repeats, waits for some looks
+    /// transaction repeats it or it was true for that moment only. But an ACK, and the 200 to a BYE, wait for some looks
     /// of [`Outbox::look`].
     pub fn new(counters: Arc<Counters>, may_speak: MaySpeak) -> Outbox {
         Outbox { lanes: Mutex::default(), waker: AtomicWaker::new(), counters, may_speak, witness: None }
@@ -149,7 +157,7 @@ impl Outbox {
     fn send(&self, lane: &Lane, queue: &mut Vec<Outgoing>) {
         if !(self.may_speak)(lane.local) {
             let before = queue.len();
-            queue.retain(|datagram| datagram.bytes.starts_with(b"ACK "));
+            queue.retain(|datagram| stays_true(&datagram.bytes));
             Counters::add(&self.counters.datagrams_dropped, before - queue.len());
             if queue.len() >= WAITING_MAX {
                 self.forget(lane, queue);
@@ -226,8 +234,16 @@ mod tests {
         (0..FULL).for_each(|_| assert!(outbox.push(local, local, Bytes::from_static(b"open"))));
         assert_eq!(lock(&wire.sent).len(), count + FULL);
     }
+
     #[test]
-    fn an_ack_that_may_not_leave_waits_for_some_looks_and_all_else_is_forgotten() {
+    fn of_all_answers_only_the_200_to_a_bye_is_said_late() {
+        assert!(stays_true(b"SIP/2.0 200 OK\r\nCSeq: 2 BYE\r\n\r\n"));
+        assert!(!stays_true(b"SIP/2.0 481 No\r\nCSeq: 2 BYE\r\n\r\n"));
+        assert!(!stays_true(b"SIP/2.0 200 OK\r\nCSeq: 1 INVITE\r\nAllow: ACK, BYE\r\n\r\n"));
+    }
+
+    #[test]
+    fn an_ack_that_may_not_leave_waits_for_some_looks_and_a_refusal_is_forgotten() {
         let local = "192.0.2.1:5060".parse().expect("literal");
         let wire = Arc::new(Wire { local, sent: Mutex::default() });
         let (may, counters) = (Arc::new(AtomicBool::new(false)), Arc::new(Counters::default()));

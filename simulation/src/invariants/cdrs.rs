@@ -4,13 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use call::CallId;
 use cluster::LiveCall;
+use cluster::shard::ShardId;
 
-use super::{Invariant, View, records};
+use super::{Invariant, View, in_shards};
 
 /// I-28. A CDR stays in the state until two nodes have it on disk, which is longer than between two looks.
 #[derive(Debug, Default)]
 pub struct OneCdrPerCall {
     admitted: BTreeSet<CallId>,
+    /// Calls that a shard has let in. One that loses most of its disks may never tell the main group of its last ones.
+    of_shards: BTreeMap<CallId, ShardId>,
+    lost: BTreeSet<ShardId>,
 
     by_number: BTreeMap<u64, CallId>,
     by_call: BTreeMap<CallId, u64>,
@@ -34,8 +38,15 @@ impl Invariant for OneCdrPerCall {
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
-            self.admitted.extend(records(node).iter().map(|it| it.id));
+            let own = in_shards(node);
+            node.cluster().shards().read(|shard, _, copy| {
+                self.of_shards
+                    .extend(own.iter().filter(|it| copy.call(it.id).is_some()).map(|it| (it.id, shard)));
+            });
             node.cluster().read(|state| {
+                self.admitted.extend(state.live().iter().map(LiveCall::id));
+                self.lost
+                    .extend(state.shards().iter().filter(|(_, it)| it.lost_at.is_some()).map(|(id, _)| id));
                 let twice = state.cdrs().find_map(|(number, cdr)| self.made(number, cdr.id));
                 let early = || {
                     let early = state.cdrs().find(|(_, cdr)| state.live_call(cdr.id).is_some());
@@ -50,6 +61,8 @@ impl Invariant for OneCdrPerCall {
         if let Some(found) = self.look(view) {
             return Some(found);
         }
+        self.admitted
+            .extend(self.of_shards.iter().filter(|(_, of)| !self.lost.contains(of)).map(|(call, _)| call));
         view.moved.iter().find_map(|node| {
             let (made, live) = node.cluster().read(|state| {
                 (state.cdrs_made(), state.live().iter().map(LiveCall::id).collect::<BTreeSet<_>>())

@@ -1,8 +1,10 @@
 //! Three nodes without floating homes: the holder of answered calls is killed, and the others tell the peers by
 //! re-INVITE (architecture "A node dies"). The twin's parties forbid it.
 
+use std::process::Command;
 use std::time::Duration;
 
+use tests::node::binary;
 use tests::resources::FAR_NUMBER;
 use tests::sipp::{Running, Sipp, Transport};
 use tests::trio::{Setup, Trio};
@@ -195,6 +197,33 @@ fn t20_a_drained_node_hands_its_calls_over_and_takes_new_ones_when_resumed() {
     assert_eq!(records.len(), 2 * calls() as usize, "one record each");
     assert!(records.iter().all(|record| record.text("reason") == "BYE"), "nobody but the peers ended a call");
     trio.assert_no_panic();
+}
+
+#[test]
+fn t20_a_node_whose_time_to_stop_is_up_ends_what_rings_and_hands_over_what_talks() {
+    let mut trio = three("yes");
+    let node = trio.node_mut(1);
+    node.stop();
+    node.spawn_command(Command::new(binary()).args(["server", "--config", "node.toml", "--drain", "1"]));
+    node.wait_ready();
+    let _ringing = callees(&trio, "ringing_callee", CARRIER_A);
+    let _talking = callees(&trio, "rehomed_callee_active", CARRIER_B);
+    let _waiting = callers(&trio, "ringing_caller", OFFICE_A, FAR_NUMBER);
+    wait::until("they ring", PATIENCE, || trio.node(1).metric("banyan_calls") == Some(f64::from(calls())));
+    let mut callers = callers(&trio, "rehomed_caller_passive", OFFICE_B, NEAR_NUMBER);
+    await_up(&trio, calls());
+    assert!(trio.node_mut(1).stop().success());
+
+    let counts = callers.finish(Duration::from_secs(60));
+    assert_eq!((counts.successful, counts.failed), (u64::from(calls()), 0), "{}", callers.errors());
+    for record in trio.settle(2 * calls() as usize) {
+        assert_eq!(
+            record.text("reason"),
+            if record.answered() { "BYE" } else { "node drains" },
+            "{}",
+            record.0
+        );
+    }
 }
 
 /// The twin: parties that forbid re-INVITEs keep their calls, and the node its address, until the calls have ended.

@@ -312,7 +312,12 @@ pub static PLANTS: [Plant; 132] = [
         "an operator who names the wrong one",
         73,
     ),
-    plant("drain-ends-all", "one call that can't move ends all others of a node that stops", "I-8", 654),
+    plant(
+        "refusal-holds-the-home",
+        "a refusal without an ACK keeps a node that stops from handing over",
+        "I-8",
+        654,
+    ),
     of_shards("nonce-not-recalled", "the main group uses a nonce that it has lent", "I-54", 4),
     of_shards("shard-nonce-forgotten", "a shard lets a second call in with the same nonce", "I-54", 4),
     of_shards("letters-read-twice", "mail between groups that comes again is read again", "I-28, I-52", 3),
