@@ -84,7 +84,11 @@ impl Branches {
             Verdict::Fenced => return self.take("batch=fenced".to_owned()),
         };
         self.applied_once(&stamped.batch);
-        if let Some(Outcome::Call(call::Outcome::Limited(limited))) = outcomes.last() {
+        if let Some(Outcome::Call(call::Outcome::Limited(limited))) = outcomes.last()
+&& let Some(Command::Call { call, .. }) = stamped.batch.commands.last()
+// A copy of an INVITE hears what the first one heard, and leaves no record.
+&& self.state.cdrs().any(|(_, cdr)| cdr.id == *call)
+        {
             self.refused_late(limited);
         }
         self.take("batch=applied".to_owned());

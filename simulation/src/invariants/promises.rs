@@ -235,10 +235,12 @@ fn is_refused_a_stream(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
 }
 
 /// Whether the home of a call was lost as its callee's second place answered, a moment after the first: what that one says
-/// goes where nobody listens, and who adopted the call knows of the answer that won alone.
+/// goes where nobody listens, and who goes on with the call knows of the answer that won alone.
 fn is_said_to_a_lost_home(end: &End, judged: &Judged<'_>) -> bool {
     let lost = |at: Instant| judged.effects.any_took_none(at, at + CROSSES);
-    judged.adoption.is_some() && end.answered.is_some_and(lost)
+    let is_away =
+        |at: Instant| judged.node.is_some_and(|node| judged.effects.took_none(node, at, at + CROSSES));
+    end.answered.is_some_and(|at| (judged.adoption.is_some() && lost(at)) || is_away(at))
 }
 
 /// Whether a probe crossed the other end's BYE; or it came after that, and the node that owed this end a BYE, for which it
