@@ -262,6 +262,7 @@ impl Cluster {
             proposer: proposer.clone(),
             audience,
             syncs: Arc::default(),
+            leases: std::sync::OnceLock::new(),
         };
         log.syncs().count_in(&main.syncs);
         let dispatch = Dispatch::open(main, raft.clone(), frames).await;

@@ -57,6 +57,7 @@ impl Dispatch {
         };
         let shards = Shards::open(main).await;
         let leases = LeaseService::new(node, detect, &outbox, raft.clone(), replica.clone());
+        shards.heed(&leases);
         Dispatch { outbox, raft, replica, leases, shards, sink }
     }
 

@@ -68,6 +68,8 @@ pub struct Told {
     pub from: Duration,
     /// How far into the menu it had come when it was last heard.
     pub until: Duration,
+    /// Whether any of it was spoken: a node without a lease is silent.
+    pub is_heard: bool,
     /// When it was last seen to be spoken.
     seen: Instant,
 }
@@ -88,7 +90,12 @@ impl Prompts {
     /// Somebody begins to speak to the caller of a call.
     pub fn begin(&self, call: u64, speech: &Speech) {
         let from = place(&speech.sound);
-        self.lock().entry(call).or_default().push(Told { from, until: from, seen: self.clock.now() });
+        self.lock().entry(call).or_default().push(Told {
+            from,
+            until: from,
+            is_heard: false,
+            seen: self.clock.now(),
+        });
     }
 
     /// It still speaks.
@@ -99,6 +106,7 @@ impl Prompts {
             let left = (PROMPT * 2).saturating_sub(told.from).min(PROMPT);
             // A node that has stood still for longer has lost its lease, and its sound with it.
             let spoken = now.since(std::mem::replace(&mut told.seen, now)).min(crate::world::DETECT);
+            told.is_heard = true;
             told.until = (told.until + spoken).min(told.from + left);
         }
     }

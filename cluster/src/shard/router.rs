@@ -87,8 +87,8 @@ impl Router {
 
     fn send(&mut self, key: Key, command: CallCommand, urgency: Urgency) {
         let Some(way) = self.ways.get_mut(&key) else { return };
-        if let Some(member) = self.members.get(&way.group).filter(|it| way.sent == 0 && it.is_stalled())
-            && !planted("stalled-shard-awaited")
+        if let Some(member) = self.members.get(&way.group).filter(|_| way.sent == 0)
+            && (self.main.is_mute() || (member.is_stalled() && !planted("stalled-shard-awaited")))
         {
             fetch(&self.main, member, [(&key, &mut *way)]);
         }

@@ -1,7 +1,7 @@
 //! A node's calls in whichever group keeps them, and the shards in which it takes part.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use call::{CallCommand, CallId, CallRecord, Epoch, HomeId, Incarnation, NodeId};
@@ -16,6 +16,7 @@ use super::upkeep::{EarlyFrames, Upkeep};
 use super::{Audience, ShardCommand, ShardId, ShardState, files, next_step};
 use crate::cluster::{Config, Seams};
 use crate::command::Command;
+use crate::lease_service::LeaseService;
 use crate::log::{SyncMetrics, SyncSample};
 use crate::proposer::{Backlog, Proposer, Urgency};
 use crate::raft::{Group, Leader};
@@ -32,11 +33,17 @@ pub(crate) struct MainGroup {
     pub(crate) audience: Audience,
     /// The writes of its log and of theirs.
     pub(crate) syncs: Arc<SyncMetrics>,
+    pub(crate) leases: OnceLock<Arc<LeaseService>>,
 }
 
 impl MainGroup {
     pub(super) fn tell(&self, command: ShardCommand) {
         self.proposer.tell(Command::Shard(Box::new(command)), Urgency::Urgent);
+    }
+
+    /// Whether this node has no lease. A shard would still commit what its calls do, and their peers would never hear of it.
+    pub(super) fn is_mute(&self) -> bool {
+        self.leases.get().is_some_and(|it| !it.may_speak()) && !planted("shard-commits-for-the-mute")
     }
 
     pub(super) fn now(&self) -> Instant {
@@ -94,6 +101,11 @@ impl Shards {
             early: Arc::default(),
             upkeep: Mutex::default(),
         })
+    }
+
+    /// From now on calls use shards only under a lease.
+    pub(crate) fn heed(&self, leases: &Arc<LeaseService>) {
+        self.main.leases.get_or_init(|| leases.clone());
     }
 
     /// Takes part in the shards that name this node, and, while it leads the main group, decides which there are.
@@ -247,7 +259,7 @@ impl Shards {
     /// Whether a home should not be opened yet, since calls of it are on their way from a shard. One without a majority is not
     /// waited for long: its calls follow when it has one again.
     pub fn awaits(&self, home: HomeId) -> bool {
-        let since = self.main.replica.read(|state| state.shards().claimed_at(home));
+        let since = self.main.replica.read(|state| state.shards().awaited_since(state, home));
         since.is_some_and(|at| self.main.replica.time().since(at) < self.main.config.detect * CLAIM_PATIENCE)
             && !planted("home-opened-early")
     }

@@ -130,6 +130,12 @@ impl Shards {
         self.all.values().filter_map(|shard| Some(shard.claims.get(&home)?.1)).max()
     }
 
+    /// Since when its holder waits for them. One that gets the home later waits anew for a shard that can answer by then.
+    pub(crate) fn awaited_since(&self, state: &State, home: HomeId) -> Option<ClusterTime> {
+        let can_answer = self.all.values().any(|it| it.claims.contains_key(&home) && it.has_majority(state));
+        self.claimed_at(home).max(state.home(home).filter(|_| can_answer).map(|it| it.moved_at))
+    }
+
     /// A home has left a node, or a life of it: the shards that may have its calls are to hand them over. Gives whether there
     /// are any.
     pub(super) fn claim(&mut self, home: HomeId, from: NodeId, epoch: Epoch, now: ClusterTime) -> bool {

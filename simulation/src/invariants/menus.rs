@@ -26,7 +26,7 @@ pub fn judge(oracle: &Oracle, at: Instant, prompts: &Prompts) {
 /// How far a caller had come that has to hear much of it again, and from where.
 fn back(told: &[Told]) -> Option<(Duration, Duration)> {
     let mut furthest = Duration::ZERO;
-    told.iter().find_map(|told| {
+    told.iter().filter(|it| it.is_heard).find_map(|told| {
         let found = (told.from + AGAIN < furthest).then_some((furthest, told.from));
         furthest = furthest.max(told.until);
         found

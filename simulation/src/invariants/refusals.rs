@@ -38,7 +38,10 @@ fn is_full(state: &State) -> bool {
     let mut scopes = scopes.into_iter().chain([&trunk]);
     let has_full = scopes.any(|scope| {
         let limit = state.resources().concurrent(scope);
-        limit.is_some_and(|limit| state.usage(scope).concurrent >= limit)
+        // Nobody knows what a shard without a majority has spent of its loan (I-52).
+        let silent = state.shards().iter().filter(|(_, it)| !it.has_majority(state));
+        let lent: u32 = silent.map(|(_, it)| it.lent(scope)).sum();
+        limit.is_some_and(|limit| state.usage(scope).concurrent + lent >= limit)
     });
     has_full || is_spent(state)
 }

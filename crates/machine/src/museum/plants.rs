@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 132] = [
+pub static PLANTS: [Plant; 133] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -320,6 +320,7 @@ pub static PLANTS: [Plant; 132] = [
     ),
     of_shards("nonce-not-recalled", "the main group uses a nonce that it has lent", "I-54", 4),
     of_shards("shard-nonce-forgotten", "a shard lets a second call in with the same nonce", "I-54", 4),
+    of_shards("shard-commits-for-the-mute", "a shard ends calls of a node that can't say BYE", "I-10", 969),
     of_shards("letters-read-twice", "mail between groups that comes again is read again", "I-28, I-52", 3),
     of_shards("token-spent-twice", "a shard keeps the token of a call that it lets in", "I-52", 2),
     of_shards("returned-tokens-kept", "a shard keeps the tokens that it says it has returned", "I-52", 2),
