@@ -5,6 +5,7 @@
 //! that its disk is empty too: what was ever committed would be on one of them. Else it waits without a vote until a leader
 //! feeds it in whose cluster its id was never used: an id is that of one disk for ever (openraft's FAQ, on reused ids).
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -321,11 +322,12 @@ impl Raft {
     /// What this node waits for.
     fn words(&self, peers: &[Peer], answers: &BTreeMap<u64, Met>, joins: bool) -> String {
         let node = self.node;
-        let known = answers.iter().find_map(|(of, met)| match met {
+        let known = answers.iter().filter_map(|(of, met)| match met {
             Met::Cluster { is_used, next, .. } => Some((of, *is_used, *next)),
             _ => None,
         });
-        match known {
+        // One that lags may not know of the newest ids.
+        match known.min_by_key(|(_, is_used, next)| Reverse((*is_used, *next))) {
             Some((of, true, next)) => format!(
                 "the data directory is empty, and node {of} is of a cluster in which the id {node} was used: an id is that of one \
                  disk for ever. Mount the disk that it had; or, if that is lost, `banyan node remove {node} --force`, set id = \

@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use machine::Instant;
+use peer::Manner;
 
 use super::Oracle;
 use crate::fault::{Effects, Kind};
-use crate::peers::Society;
+use crate::peers::{End, Society};
 use crate::plan::{Plan, is_caller};
 use crate::talk::{Air, Hearing};
 
@@ -29,7 +30,10 @@ pub fn all_hear(oracle: &Oracle, at: Instant, air: &Air, society: &Society, effe
         society.stories.borrow().calls.get(&number).is_some_and(|story| {
             // The BYE to a callee that answered too late is not on record: lost on the way, it is not repeated by a successor.
             let has_two = story.callees.iter().filter(|it| it.answered.is_some()).count() > 1;
+            // An answer that stands in a plain 183 alone is said once, perhaps while no node could listen.
+            let was_unheard = |end: &End| end.answered.is_some_and(|at| effects.lacked_quorum(end.began, at));
             (has_two && effects.is_harmed(number))
+                || (plan.variety.manners.has(Manner::PlainAnswer) && story.callees.iter().any(was_unheard))
                 || super::left::is_on_its_own_word(number, story, effects, plan)
         })
     };
