@@ -662,7 +662,7 @@ impl Dialogs {
             cseq,
             numbers: LocalCseq::starting_at(cseq + 1),
             secure: false,
-            offered: true,
+            offered: !media.asks_offer,
             session: None,
         };
         self.dismiss(now, identity, queue, media, &sent, late);

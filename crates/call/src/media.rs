@@ -50,6 +50,8 @@ pub(crate) struct Media {
     pub invited: Bytes,
     /// The offer that the attempt under way carries; empty where there is none.
     pub offer: Bytes,
+    /// Whether callees are invited without an offer, so that a 2xx has theirs.
+    pub asks_offer: bool,
     /// What was said in the early dialogs of the attempt under way.
     pub early: Vec<EarlySession>,
     /// Whether the current target refused an offer of RTP/SAVP, and is asked in clear. Until the caller's ACK.
@@ -88,6 +90,7 @@ impl Media {
         self.is_emergency = is_emergency;
         if self.agreed.is_none() {
             self.invited = described(invite);
+            self.asks_offer = self.invited.is_empty();
             self.under_tls.ingress = flow.transport == Transport::Tls;
         }
     }
@@ -106,6 +109,7 @@ impl Media {
             latched: leg.latched,
         };
         let Confirm { ingress, egress, .. } = confirm;
+        self.asks_offer = confirm.delayed_offer;
         self.versions =
             Sides { ingress: o_version(&ingress.local_sdp), egress: o_version(&egress.local_sdp) };
         self.origins = Sides { ingress: o_address(&ingress.local_sdp), egress: o_address(&egress.local_sdp) };
@@ -459,6 +463,7 @@ impl Media {
         // Each attempt is a session of its own, and the same attempt offers the same, at a successor too.
         self.restart(Side::Egress);
         let offer = self.invited.clone();
+        self.asks_offer = offer.is_empty();
         let ours = self.describe(identity, Side::Egress, &offer, Said::Offer)?;
         // What is kept of a call must not keep its INVITE.
         Ok(if ours.as_ptr() == offer.as_ptr() { Bytes::copy_from_slice(&ours) } else { ours })

@@ -42,8 +42,8 @@ struct Books {
     bound: BTreeMap<String, BTreeMap<String, Kept>>,
     /// The Call-IDs under which our realm's challenge was answered.
     series: BTreeSet<String>,
-    /// The Call-ID of whoever answered last, if that was to a nonce that was too old.
-    stale: Option<String>,
+    /// The Call-IDs whose last answer was to a nonce that was too old.
+    stale: BTreeSet<String>,
 }
 
 /// What a REGISTER says.
@@ -122,10 +122,10 @@ impl Registrar {
         let mut books = lock(&self.books);
         let is_right = header(bytes, "Authorization").is_some_and(|claim| books.takes(&asked, claim));
         // Now and then a nonce is too old, for no reason that anybody knows; and never twice in a row.
-        let again = books.stale.as_deref() == Some(asked.call_id);
+        let again = is_right && books.stale.remove(asked.call_id);
         let is_stale = is_right && books.rng.below(8) == 0 && !again;
-        if is_right {
-            books.stale = is_stale.then(|| asked.call_id.to_owned());
+        if is_stale {
+            books.stale.insert(asked.call_id.to_owned());
         }
         if !is_right || is_stale {
             return answer(bytes, "401 Unauthorized", &books.challenge(&asked, trouble, is_stale));
@@ -145,7 +145,13 @@ impl Registrar {
 
 impl Books {
     const fn new(rng: Rng) -> Books {
-        Books { rng, nonces: BTreeSet::new(), bound: BTreeMap::new(), series: BTreeSet::new(), stale: None }
+        Books {
+            rng,
+            nonces: BTreeSet::new(),
+            bound: BTreeMap::new(),
+            series: BTreeSet::new(),
+            stale: BTreeSet::new(),
+        }
     }
 
     /// Whether a claim is right.

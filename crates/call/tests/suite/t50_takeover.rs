@@ -254,6 +254,21 @@ fn a_fork_that_answers_late_is_let_go_by_a_successor_too() {
 }
 
 #[test]
+fn a_successor_answers_the_offer_of_a_fork_that_it_lets_go() {
+    // RFC 3261 §13.2.2.4: a valid answer in the ACK, and then BYE. RFC 3264 §6: port 0 refuses a stream.
+    let mut w = World::with(&crate::ladder::invite("", ""), |_, _| {});
+    let invite = ringing(&mut w);
+    w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+    w.commit_all();
+    w.take_over();
+    w.commit_all();
+    w.sent.clear();
+    w.receive(CALLEE, &response(&invite, "200 OK", "b9", CONTACT, ANSWER));
+    assert!(w.expect(CALLEE, "ACK").body().contains("m=audio 0 "));
+    w.expect(CALLEE, "BYE");
+}
+
+#[test]
 fn a_prack_lost_with_the_node_is_sent_by_its_successor_under_a_new_number() {
     let reliable = format!("{CONTACT}Require: 100rel\r\nRSeq: 5\r\n");
     let mut w = World::new();
