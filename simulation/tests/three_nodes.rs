@@ -43,7 +43,8 @@ fn more_nodes_than_vote_break_no_invariant() {
 fn seeds_that_have_found_something_of_shards_find_it_no_more() {
     let seeds = [
         "124", // An emergency call without a majority was recorded in two batches, and its node died between them.
-        "969", // A shard that was cut off ended a call, and its node had no lease to say BYE.
+        "1324", // The copy of a refused INVITE with credentials was challenged by a successor, and became a second call.
+        "969",  // A shard that was cut off ended a call, and its node had no lease to say BYE.
         "148", // A call came from a shard that had lacked a majority, and rang beside the repetition of its INVITE.
     ];
     for seed in seeds {

@@ -317,6 +317,11 @@ impl State {
         }
     }
 
+    /// Whether this very INVITE was let in or refused before.
+    pub fn has_decided(&self, key: &InviteKey) -> bool {
+        self.known(key).is_some_and(|it| it != call::Outcome::Merged)
+    }
+
     /// What is said of an INVITE that was decided before.
     fn known(&self, key: &InviteKey) -> Option<call::Outcome> {
         self.invites.known(key, self.hunts())

@@ -112,7 +112,7 @@ impl Authenticator {
         let Some(claim) = claim else { return self.unclaimed(incoming, identified, 0) };
         if let Identified::Claimed { trunk, account, strip } = identified {
             return match self.check(incoming, &claim, Some((&trunk, account))) {
-                Checked::Right(used) if !self.site.cluster.is_unused(&used) => {
+                Checked::Right(used) if !self.site.cluster.is_unused(&used) && !self.is_copy(incoming) => {
                     add(&self.site.metrics.replays);
                     self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, true)
                 }
@@ -149,6 +149,15 @@ impl Authenticator {
             }
             (_, _, identified) => self.unclaimed(incoming, identified, 0),
         }
+    }
+
+    /// Whether an INVITE was decided before, perhaps by a node that is gone. It has used its nonce itself, and a majority will
+    /// tell it the same again: a fresh challenge would make a second call of it.
+    fn is_copy(&self, incoming: &Incoming<'_>) -> bool {
+        let (cluster, message) = (&self.site.cluster, &incoming.message);
+        let key = call::route::invite_key(&incoming.context.secret, message)
+            .filter(|_| message.method() == Some(Method::Invite));
+        cluster.may_speak() && key.is_some_and(|key| cluster.read(|state| state.has_decided(&key)))
     }
 
     /// Who it is without credentials.
