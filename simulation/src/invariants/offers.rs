@@ -57,7 +57,11 @@ impl Invariant for OneOffer {
         let letter = sent.letter.filter(|_| sent.life.node() != 0)?;
         let number = letter.number.filter(|number| !self.effects.is_forged(*number))?;
         let (version, text) = description(sent.bytes)?;
-        let found = self.says((letter.call_id.to_owned(), sent.to), version, text);
+        // A fork that is let go has a dialog of its own, and hears one description: that its offer is refused.
+        let is_let_go = letter.cseq.1 == "ACK"
+            && text.lines().filter(|it| it.starts_with("m=")).all(|it| it.split(' ').nth(1) == Some("0"));
+        let leg = format!("{}{}", letter.call_id, if is_let_go { letter.to_tag } else { "" });
+        let found = self.says((leg, sent.to), version, text);
         found.map(|found| format!("call #{number}: {found}"))
     }
 }
