@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::{Admit, CallId, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Refuse};
+use call::{Admit, CallId, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, Refuse};
 use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use trunk::{Direction, Name, Party, Scope, Slot};
@@ -41,6 +41,8 @@ pub struct Outline {
     pub answered_at: Option<WallTime>,
     /// What it takes of limits.
     pub slots: Vec<Slot>,
+    /// Where its peers send sound, as it began.
+    pub ports: Option<Ports>,
 }
 
 impl Outline {
@@ -108,6 +110,7 @@ impl Admitted {
             started_at: admit.started_at,
             answered_at: None,
             slots: call::slots_for(&admit.plan, 0),
+            ports: admit.ports.clone(),
         };
         Some(Admitted { outline: Arc::new(outline), windows: admit.plan.windows.clone(), proof: admit.proof })
     }

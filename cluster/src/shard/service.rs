@@ -21,7 +21,7 @@ use crate::log::{SyncMetrics, SyncSample};
 use crate::proposer::{Backlog, Proposer, Urgency};
 use crate::raft::{Group, Leader};
 use crate::replica::Replica;
-use crate::state::{State, is_recalling};
+use crate::state::{LiveCall, State, is_recalling};
 
 /// The main group on this node, as its shards need it.
 pub(crate) struct MainGroup {
@@ -267,6 +267,20 @@ impl Shards {
     /// Waits until that is so no more.
     pub async fn handed_over(&self, home: HomeId) {
         self.main.wait_while(|| self.awaits(home)).await;
+    }
+
+    /// The media ports of a home's calls that are still to come from a shard.
+    pub fn awaited_ports(&self, home: HomeId) -> Vec<u16> {
+        let Some(live) =
+            self.main.replica.read(|state| state.shards().claimed_at(home).map(|_| state.live()))
+        else {
+            return Vec::new();
+        };
+        let ports = live.iter().filter_map(|call| match call {
+            LiveCall::Outlined(it) if it.home == home => it.ports.as_ref(),
+            _ => None,
+        });
+        ports.flat_map(|it| it.ingress.iter().chain(&it.egress)).copied().collect()
     }
 
     /// The salt of a nonce. The first use of one for a call is lent to this node's shard.

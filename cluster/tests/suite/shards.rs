@@ -347,6 +347,24 @@ fn a_limit_that_too_many_want_is_used_to_99_percent_while_a_borrower_dies() {
 }
 
 #[test]
+fn every_node_knows_the_ports_of_calls_that_wait_for_their_shard() {
+    virtually(|| async {
+        let mut nodes = sharded(9, Vec::new()).await;
+        calls(&nodes, &[9], 0..1).await;
+        let ports = call::Ports { ingress: vec![20_000].into(), egress: vec![20_002].into() };
+        call(&nodes, 9, 1, |it| it.ports = Some(ports)).await;
+        pause(500).await;
+        let home = read(&nodes, |state| state.held(NodeId(9))).remove(0).home;
+        [8, 9].into_iter().for_each(|id| nodes.kill(id));
+        pause(2_000).await;
+        assert_eq!(nodes.node(1).shards().awaited_ports(home), [20_000, 20_002]);
+        nodes.start(8).await;
+        pause(2_000).await;
+        assert!(nodes.node(1).shards().awaited_ports(home).is_empty());
+    });
+}
+
+#[test]
 fn the_writes_of_a_shard_count_among_those_of_its_node() {
     virtually(|| async {
         let nodes = sharded(9, Vec::new()).await;

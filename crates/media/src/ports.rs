@@ -77,6 +77,8 @@ impl Capacity {
 enum Use {
     Free,
     Taken,
+    /// Kept for a call that is still to claim it.
+    Reserved,
     /// Given back, but a peer may still send to it.
     Resting,
 }
@@ -93,6 +95,7 @@ pub struct PortPool {
     queue: VecDeque<u16>,
     queued: Vec<bool>,
     resting: VecDeque<(Instant, u16)>,
+    reserved: Vec<PortPair>,
     free: usize,
 }
 
@@ -120,6 +123,7 @@ impl PortPool {
             queue,
             queued: vec![true; usize::from(count)],
             resting: VecDeque::new(),
+            reserved: Vec::new(),
             free: usize::from(count),
         })
     }
@@ -163,10 +167,29 @@ impl PortPool {
         match self.uses.get(usize::from(index)) {
             Some(Use::Free) => self.free -= 1,
             Some(Use::Resting) => self.resting.retain(|(_, resting)| *resting != index),
+            Some(Use::Reserved) => {}
             Some(Use::Taken) | None => return false,
         }
         self.set(index, Use::Taken);
         true
+    }
+
+    /// Keeps a pair from new calls: peers send to it, and their call may yet claim it.
+    pub fn reserve(&mut self, pair: PortPair) {
+        if let Some(index) = self.index(pair).filter(|_| self.claim(pair)) {
+            self.set(index, Use::Reserved);
+            self.reserved.push(pair);
+        }
+    }
+
+    /// Gives back the reserved pairs that nobody has claimed.
+    pub fn end_reservations(&mut self, now: Instant) {
+        for pair in std::mem::take(&mut self.reserved) {
+            let state = self.index(pair).and_then(|index| self.uses.get(usize::from(index)));
+            if state == Some(&Use::Reserved) && self.claim(pair) {
+                self.release(now, pair);
+            }
+        }
     }
 
     /// Gives a pair back. A pair that is not in use is left alone.
@@ -242,6 +265,17 @@ mod tests {
 
     fn at(s: u64) -> Instant {
         Instant::ZERO + Duration::from_secs(s)
+    }
+
+    #[test]
+    fn a_reserved_pair_goes_to_its_own_call_or_to_nobody_until_it_is_given_up() {
+        let mut pool = PortPool::new(100..=105, Duration::ZERO, &mut Rng::from_u64(1)).expect("three pairs");
+        let now = Instant::ZERO;
+        [100, 102].into_iter().for_each(|port| pool.reserve(PortPair(port)));
+        assert_eq!([pool.allocate(now), pool.allocate(now)], [Some(PortPair(104)), None]);
+        assert!(pool.claim(PortPair(100)));
+        pool.end_reservations(now);
+        assert_eq!([pool.allocate(now), pool.allocate(now)], [Some(PortPair(102)), None]);
     }
 
     #[test]

@@ -117,6 +117,11 @@ impl Home {
         self.is_left.load(Ordering::SeqCst)
     }
 
+    /// No call is to come any more for which ports were kept.
+    pub(crate) fn end_reservations(&self, now: Instant) {
+        lock(&self.ports).end_reservations(now);
+    }
+
     /// Whether a callee would be left alone by who takes this home.
     pub(crate) fn has_open_ends(&self) -> bool {
         self.open_ends.load(Ordering::Relaxed) > 0

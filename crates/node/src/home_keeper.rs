@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ::media::PortPool;
+use ::media::{PortPair, PortPool};
 use call::{CallId, CallRecord, Context, HomeId, Phase};
 use cluster::Held;
 use futures::future::select;
@@ -211,7 +211,9 @@ impl HomeKeeper {
         sockets: Sockets,
     ) -> Result<(), StartError> {
         let mut chance = self.site.chance.generator();
-        let ports = PortPool::new(config.media_ports.clone(), self.site.config.media_rest, &mut chance)?;
+        let mut ports = PortPool::new(config.media_ports.clone(), self.site.config.media_rest, &mut chance)?;
+        let awaited = self.site.cluster.cluster().shards().awaited_ports(held.home);
+        awaited.into_iter().filter_map(PortPair::new).for_each(|pair| ports.reserve(pair));
         let context = Context {
             home: held.home,
             epoch: held.epoch,
@@ -282,6 +284,15 @@ impl HomeKeeper {
         let count = self.rebuild_all(records).await;
         if count > 0 {
             tracing::info!(calls = count, "calls of a lost home adopted");
+        }
+    }
+
+    /// Where shards have handed over all that they had of a home, no ports are kept for them any more.
+    pub(crate) fn end_reservations(&self) {
+        for home in self.homes.all() {
+            if self.site.cluster.read(|state| state.shards().claimed_at(home.id).is_none()) {
+                home.end_reservations(self.site.now());
+            }
         }
     }
 

@@ -435,6 +435,7 @@ async fn housekeeping(parts: Arc<Parts>) {
             parts.site.cluster.reclaim().await;
             parts.site.cluster.cluster().take_seat(&parts.site.config.seat);
         }
+        parts.keeper.end_reservations();
         parts.carriers.tend();
         parts.probes.tend();
         parts.source_names.tend();
