@@ -254,16 +254,7 @@ impl Cluster {
             place,
         };
         let raft = Raft::start(begin, replica.clone(), &config.peers, waiting.clone()).await?;
-        let main = MainGroup {
-            config: config.clone(),
-            seams: seams.clone(),
-            group: raft.group.clone(),
-            replica: replica.clone(),
-            proposer: proposer.clone(),
-            audience,
-            syncs: Arc::default(),
-            leases: std::sync::OnceLock::new(),
-        };
+        let main = MainGroup::new(&config, &seams, &raft.group, &replica, &proposer, audience);
         log.syncs().count_in(&main.syncs);
         let dispatch = Dispatch::open(main, raft.clone(), frames).await;
         let (leases, shards) = (dispatch.leases.clone(), dispatch.shards.clone());

@@ -33,10 +33,30 @@ pub(crate) struct MainGroup {
     pub(crate) audience: Audience,
     /// The writes of its log and of theirs.
     pub(crate) syncs: Arc<SyncMetrics>,
-    pub(crate) leases: OnceLock<Arc<LeaseService>>,
+    leases: OnceLock<Arc<LeaseService>>,
 }
 
 impl MainGroup {
+    pub(crate) fn new(
+        config: &Config,
+        seams: &Seams,
+        group: &Group,
+        replica: &Arc<Replica>,
+        proposer: &Proposer,
+        audience: Audience,
+    ) -> MainGroup {
+        MainGroup {
+            config: config.clone(),
+            seams: seams.clone(),
+            group: group.clone(),
+            replica: replica.clone(),
+            proposer: proposer.clone(),
+            audience,
+            syncs: Arc::default(),
+            leases: OnceLock::new(),
+        }
+    }
+
     pub(super) fn tell(&self, command: ShardCommand) {
         self.proposer.tell(Command::Shard(Box::new(command)), Urgency::Urgent);
     }
