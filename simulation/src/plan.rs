@@ -53,6 +53,8 @@ pub struct Plan {
     pub guarded: bool,
     /// Whether the nodes that found the cluster run an older program.
     pub old: bool,
+    /// Whether callers prove themselves by digest.
+    pub has_passwords: bool,
 }
 
 /// A call to be placed.
@@ -107,6 +109,7 @@ impl Plan {
         let mut planned = Plan { homes, callers, callees, limit, variety, ..Plan::empty(seed) };
         (planned.nodes, planned.threads) = (nodes, 1 + seed % 3);
         planned.shard_size = cut.shard_size.unwrap_or_else(|| shard_size(seed, nodes));
+        planned.has_passwords = seed % if planned.shard_size > 0 { 5 } else { 25 } == 4;
         if planned.shard_size > 0 && limit < 1_000 {
             // Large enough for something to be lent, and still reached.
             planned.limit += nodes as u32;
@@ -161,6 +164,7 @@ impl Plan {
             named: false,
             guarded: false,
             old: false,
+            has_passwords: false,
         }
     }
 
@@ -360,8 +364,7 @@ impl Plan {
 
     /// What callers prove themselves with, where their address is not enough.
     pub fn account(&self) -> Option<peer::Account> {
-        let one_of = if self.shard_size > 0 { 5 } else { 25 };
-        (self.seed % one_of == 4)
+        self.has_passwords
             .then(|| peer::Account { username: "pbx".to_owned(), password: accounts::password("pbx") })
     }
 
