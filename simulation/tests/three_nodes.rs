@@ -46,6 +46,7 @@ fn seeds_that_have_found_something_of_shards_find_it_no_more() {
         "1324", // The copy of a refused INVITE with credentials was challenged by a successor, and became a second call.
         "969",  // A shard that was cut off ended a call, and its node had no lease to say BYE.
         "148", // A call came from a shard that had lacked a majority, and rang beside the repetition of its INVITE.
+        "213", // The same.
     ];
     for seed in seeds {
         let (said, good) = sim(&["run", "--digest", "--nodes", "9", "--seed", seed]);
