@@ -269,7 +269,7 @@ mod tests {
 
     #[test]
     fn a_reserved_pair_goes_to_its_own_call_or_to_nobody_until_it_is_given_up() {
-        let mut pool = PortPool::new(100..=105, Duration::ZERO, &mut Rng::from_u64(1)).expect("three pairs");
+        let mut pool = pool(100..=105);
         let now = Instant::ZERO;
         [100, 102].into_iter().for_each(|port| pool.reserve(PortPair(port)));
         assert_eq!([pool.allocate(now), pool.allocate(now)], [Some(PortPair(104)), None]);
