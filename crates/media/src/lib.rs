@@ -30,6 +30,7 @@ mod quality;
 mod reception;
 mod secured;
 mod session;
+mod source_port;
 mod srtp;
 mod voice;
 mod wave;

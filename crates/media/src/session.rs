@@ -1,7 +1,7 @@
 //! One relayed media stream: who may be heard, where its packets go, and who fell silent.
 //!
 //! A packet is heard only if it comes from where its side signalled that media would come from: the address
-//! in its SDP (any port: RFC 3264 does not promise symmetric ports), or the address learned by latching. A
+//! in its SDP (`source_port.rs` says which ports of it), or the address learned by latching. A
 //! packet is sent only to the signalled or latched address of the other side, never anywhere else.
 //!
 //! **Latching.** Where the entry names a latch address (the source of the peer's SIP, and only where its SDP
@@ -26,6 +26,7 @@ use crate::mos::mos_x100;
 use crate::packet::{RtpHeader, header_length, is_rtcp, read_rtp};
 use crate::reception::Reception;
 use crate::secured::Secured;
+use crate::source_port::SourcePorts;
 use crate::srtp::Refused;
 use crate::voice::{Prompt, Voice};
 
@@ -97,6 +98,7 @@ struct Side {
     remote: Option<RelayRemote>,
     latch: Latch,
     rtcp_learned: bool,
+    ports: SourcePorts,
     /// How many packets in a row came from the very address that its media goes to.
     steady: u32,
     reception: Reception,
@@ -474,6 +476,7 @@ impl Side {
             latch: config.latch.map_or(Latch::Signalled, Latch::Open),
             rtcp_learned: false,
             steady: 0,
+            ports: SourcePorts::default(),
             reception: Reception::default(),
             figures: SideFigures::default(),
             heard_at: now,
@@ -489,6 +492,7 @@ impl Side {
         if moved {
             self.remote = config.remote;
             self.rtcp_learned = false;
+            self.ports.signalled(now);
         }
         self.latch = config.latch.map_or(Latch::Signalled, Latch::Open);
         if config.sends && !self.config.sends {
@@ -509,6 +513,9 @@ impl Side {
         bytes: &mut [u8],
     ) -> Result<Heard, DropReason> {
         if !self.is_expected(from) {
+            if self.remote.is_none() {
+                self.ports.note_early(now, from);
+            }
             self.figures.strange += 1;
             return Err(DropReason::Stranger);
         }
@@ -519,6 +526,12 @@ impl Side {
                     self.figures.invalid += 1;
                     return Err(DropReason::Invalid);
                 };
+                // Under SRTP the tag tells whose it is.
+                let listens = self.remote.filter(|_| self.config.keys.is_none());
+                if listens.is_some_and(|it| !self.ports.hears(it.rtp, from, header.ssrc)) {
+                    self.figures.strange += 1;
+                    return Err(DropReason::Stranger);
+                }
                 (heard.length, heard.mark) = self.open(bytes, Some(&header))?;
                 self.reception.received(now, &header, clock_rate);
                 heard.header = Some(header);

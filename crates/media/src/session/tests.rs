@@ -555,3 +555,42 @@ fn a_speech_is_secured_for_the_caller() {
     stream.speak(at(60), None);
     assert!(!stream.speaks());
 }
+
+/// How many of `count` packets with another SSRC pass.
+fn other_stream(stream: &mut Stream, side: RelaySide, from: &str, count: usize) -> usize {
+    let packet = [0x80, 8, 0, 1, 0, 0, 0, 160, 0, 0, 0, 9];
+    (0..count).filter(|_| stream.packet(side, Component::Rtp, from, &packet).is_ok()).count()
+}
+
+#[test]
+fn a_second_stream_of_the_peers_address_is_not_heard_beside_its_own_nor_in_its_pauses() {
+    let mut stream = Stream::new(entry());
+    for _ in 0..100 {
+        assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("10.0.0.5:5000"));
+        assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 3), 0);
+    }
+    assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 247), 0);
+    assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 10), 10, "the peer's own has ended");
+}
+
+#[test]
+fn a_peer_that_sends_from_another_port_is_heard() {
+    let mut stream = Stream::new(entry());
+    assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 10), 10, "from the beginning");
+    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("10.0.0.5:5000"));
+    assert_eq!(stream.rtp(Ingress, "192.0.2.1:4002"), to("10.0.0.5:5000"), "the same stream");
+    assert_eq!(other_stream(&mut stream, Ingress, "192.0.2.1:4444", 10), 6, "a new one");
+}
+
+#[test]
+fn who_was_sending_long_before_the_answer_does_not_take_the_latch() {
+    for (answered_ms, latched) in [(50, "203.0.113.9:60000"), (900, "203.0.113.9:61000")] {
+        let mut stream =
+            Stream::new(RelayEntry { egress: side("198.51.100.7:10002", None, None), ..entry() });
+        assert_eq!(other_stream(&mut stream, Egress, "203.0.113.9:60000", 1), 0);
+        stream.0.update(at(answered_ms), entry());
+        other_stream(&mut stream, Egress, "203.0.113.9:60000", 2);
+        assert_eq!(stream.rtp(Egress, "203.0.113.9:61000").is_ok(), answered_ms == 900);
+        assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to(latched));
+    }
+}
