@@ -62,6 +62,8 @@ pub(super) enum Done {
     Asked,
     /// An operator's order was granted, or not.
     Ordered(Result<(), String>),
+    /// A node that was named by mistake is removed.
+    RemovedWrongly,
 }
 
 /// Something that is due.
@@ -170,6 +172,10 @@ impl<'a> Site<'a> {
             Done::Again(node) => self.start(node),
             Done::Asked => {}
             Done::Ordered(granted) => self.ordered(granted),
+            Done::RemovedWrongly => {
+                self.see_what_was_removed(true);
+                self.ordered(Ok(()));
+            }
         }
     }
 

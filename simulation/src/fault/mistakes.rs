@@ -145,7 +145,8 @@ impl Site<'_> {
             }
             let answer = match asked.remove(wrong, is_forced).await {
                 // He sees what he has done.
-                Ok(()) | Err(MemberError::Lives(_) | MemberError::Needed { .. }) => Ok(()),
+                Ok(()) => return Done::RemovedWrongly,
+                Err(MemberError::Lives(_) | MemberError::Needed { .. }) => Ok(()),
                 Err(error) => Err(error.to_string()),
             };
             if answer.is_err() {
@@ -155,13 +156,14 @@ impl Site<'_> {
         }));
     }
 
-    /// The node that was named by mistake serves on, or its machine is taken away.
-    pub(super) fn see_what_was_removed(&mut self) {
+    /// The node that was named by mistake serves on, or its machine is taken away. `is_told`: the order was granted, whatever
+    /// the nodes that are up know of it.
+    pub(super) fn see_what_was_removed(&mut self, is_told: bool) {
         let Some(wrong) = self.errand.as_mut().and_then(|errand| errand.wrong.take()) else { return };
         self.world.effects.count(Kind::WrongRemoved);
         let alive = self.members.alive();
         let newest = alive.iter().max_by_key(|node| node.cluster().applied());
-        if !newest.is_some_and(|newest| is_gone(newest, call::NodeId(wrong))) {
+        if !is_told && !newest.is_some_and(|newest| is_gone(newest, call::NodeId(wrong))) {
             return self.resume(wrong);
         }
         let at = self.members.config(wrong).map(|config| config.media);

@@ -201,7 +201,7 @@ impl Site<'_> {
                         self.is_two_disks(node);
                     }
                 }
-                Some(Step::Wrong) => self.see_what_was_removed(),
+                Some(Step::Wrong) => self.see_what_was_removed(false),
                 Some(Step::SetUp | Step::Refusal | Step::Verdict | Step::Advice) | None => {}
             }
             return self.done_with();
@@ -214,7 +214,7 @@ impl Site<'_> {
             return self.take_another_id();
         }
         if step == Some(Step::Wrong) && self.world.clock.now() >= plan::CALM {
-            self.see_what_was_removed();
+            self.see_what_was_removed(false);
             return self.done_with();
         }
         let waits = step == Some(Step::Remove) && self.world.clock.now() >= plan::CALM;
