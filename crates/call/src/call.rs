@@ -359,11 +359,12 @@ impl Call {
         (self.media.is_plain, self.media.is_emergency) = (false, false);
     }
 
-    /// Whether the call is over and a callee that was given up has said nothing final yet. No record tells of it, so
+    /// Whether the call is over, or about to be, and a callee that was given up has said nothing final yet. No record tells of it, so
     /// nobody but this machine cancels it when it begins to ring, or acknowledges it.
     pub fn has_open_end(&self) -> bool {
-        self.queue.stage == Stage::Over
-            && self.abandoned.invites.iter().any(|fading| !fading.client.is_final())
+        let current = self.setup.attempt().and_then(|it| it.client.as_ref());
+        matches!(self.queue.stage, Stage::Ending | Stage::Over)
+            && self.abandoned.invites.iter().map(|it| &it.client).chain(current).any(|it| !it.is_final())
     }
 
     /// Ends without a word: the call is somebody else's.

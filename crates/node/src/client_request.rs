@@ -16,6 +16,8 @@ use crate::site::Site;
 use crate::switch::Incoming;
 use crate::transport_layer::TransportLayer;
 
+const REPEATED_MAX: usize = 10_000;
+
 /// The requests under way.
 pub(crate) struct ClientRequests {
     site: Arc<Site>,
@@ -66,6 +68,20 @@ impl ClientRequests {
                 Some(Heard::Unreachable) => client.handle(self.site.now(), ClientInput::TransportError),
                 None => client.handle_timeout(self.site.now()),
             }
+        }
+    }
+
+    /// Sends a request whose answer nobody waits for, unless it is under way. Where very many are, it is not repeated.
+    pub(crate) fn say(self: &Arc<Self>, id: CallId, flow: Flow, request: Bytes) {
+        let (is_under_way, count) = {
+            let waiting = lock(&self.waiting);
+            (waiting.contains_key(&id), waiting.len())
+        };
+        if count >= REPEATED_MAX {
+            self.transport.send(flow, request);
+        } else if !is_under_way {
+            let requests = self.clone();
+            self.site.spawn("request", async move { drop(requests.ask(id, flow, request).await) });
         }
     }
 

@@ -154,7 +154,12 @@ impl HomeKeeper {
     async fn finish_sentences(&self, id: HomeId) {
         let Some(home) = self.homes.get(id).filter(|_| !planted("sentences-cut-short")) else { return };
         let patience = self.site.now() + OPEN_ENDS_MAX;
-        while home.has_open_ends() && self.site.now() < patience {
+        loop {
+            // A CANCEL may be on its way to another thread.
+            self.calls.settle().await;
+            if !home.has_open_ends() || self.site.now() >= patience {
+                break;
+            }
             self.site.sleep(OPEN_ENDS_POLL).await;
         }
         home.deafen();
