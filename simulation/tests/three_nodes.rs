@@ -47,7 +47,7 @@ fn seeds_that_have_found_something_of_shards_find_it_no_more() {
         "969",  // A shard that was cut off ended a call, and its node had no lease to say BYE.
         "148", // A call came from a shard that had lacked a majority, and rang beside the repetition of its INVITE.
         "213", // The same.
-        "1151", // A home was given up while the end of a cancelled call was being committed, and its callee rang on.
+        "1151", // A home that waited to cancel a callee was left at once, because another home moved.
     ];
     for seed in seeds {
         let (said, good) = sim(&["run", "--digest", "--nodes", "9", "--seed", seed]);

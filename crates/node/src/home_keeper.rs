@@ -123,8 +123,9 @@ impl HomeKeeper {
             return false;
         }
         self.site.cluster.cluster().shards().gather(id).await;
-        *lock(&self.moves.yielding) = Some(id);
         self.finish_sentences(id).await;
+        // Not sooner: `tend_homes` leaves such a home whenever any other moves.
+        *lock(&self.moves.yielding) = Some(id);
         self.leave(id).await;
         let moved = self.site.cluster.yield_home(id, epoch).await;
         *lock(&self.moves.yielding) = None;
@@ -154,12 +155,7 @@ impl HomeKeeper {
     async fn finish_sentences(&self, id: HomeId) {
         let Some(home) = self.homes.get(id).filter(|_| !planted("sentences-cut-short")) else { return };
         let patience = self.site.now() + OPEN_ENDS_MAX;
-        loop {
-            // A CANCEL may be on its way to another thread.
-            self.calls.settle().await;
-            if !home.has_open_ends() || self.site.now() >= patience {
-                break;
-            }
+        while home.has_open_ends() && self.site.now() < patience {
             self.site.sleep(OPEN_ENDS_POLL).await;
         }
         home.deafen();
