@@ -1,6 +1,6 @@
 //! The system calls that no safe crate offers in the shape we need: datagrams in batches
-//! (`recvmmsg`, `sendmmsg`), receive buffers, the limit on open files, memory that outlives its process, and sockets
-//! for whole frames.
+//! (`recvmmsg`, `sendmmsg`), receive buffers, the limit on open files, memory that outlives its process, sockets
+//! for whole frames, and the processor time of another thread.
 //!
 //! This is one of the two places in the workspace where `unsafe` is allowed; every block says why it is
 //! sound. Nothing here knows SIP or RTP.
@@ -28,6 +28,7 @@ mod packet;
 mod recv;
 mod send;
 mod socket;
+mod thread_clock;
 
 pub use limits::{OpenFiles, open_files, raise_open_files};
 pub use memory::SharedMemory;
@@ -35,3 +36,4 @@ pub use packet::{Hears, packet_socket};
 pub use recv::{RecvBatch, recv_batch};
 pub use send::{Sender, send_batch};
 pub use socket::{receive_buffer, set_receive_buffer};
+pub use thread_clock::ThreadClock;

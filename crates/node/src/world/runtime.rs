@@ -9,6 +9,7 @@ use env::{BoxFuture, Entropy, Spawn, Task};
 use machine::Instant;
 use rand::TryRng;
 use rand::rngs::SysRng;
+use syscall::ThreadClock;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
@@ -19,12 +20,14 @@ use crate::clock::SystemClock;
 pub struct TokioSpawn {
     runtime: Handle,
     clock: Arc<SystemClock>,
+    /// Of the runtime's thread.
+    work: Option<ThreadClock>,
 }
 
 impl TokioSpawn {
-    /// On the current runtime; sleeps by `clock`.
+    /// On the current runtime and its thread; sleeps by `clock`.
     pub fn new(clock: Arc<SystemClock>) -> TokioSpawn {
-        TokioSpawn { runtime: Handle::current(), clock }
+        TokioSpawn { runtime: Handle::current(), clock, work: ThreadClock::current().ok() }
     }
 }
 
@@ -46,7 +49,8 @@ impl Spawn for TokioSpawn {
     }
 
     fn busy(&self) -> Duration {
-        self.runtime.metrics().worker_total_busy_duration(0)
+        // Not the time between its sleeps: where it waits for a core, a further thread would find none either.
+        self.work.and_then(|it| it.used().ok()).unwrap_or_default()
     }
 }
 
@@ -64,10 +68,15 @@ impl CallThread {
     pub fn start(number: usize, clock: Arc<SystemClock>) -> io::Result<CallThread> {
         // It waits for no socket, and without epoll it takes no system call to wake one that is awake.
         let runtime = Builder::new_current_thread().enable_time().build()?;
-        let spawn = Arc::new(TokioSpawn { runtime: runtime.handle().clone(), clock });
-        let (keep, ended) = oneshot::channel();
+        let ((keep, ended), (tell, told)) = (oneshot::channel(), std::sync::mpsc::channel());
+        let run = async move {
+            // Whoever starts the thread waits for this.
+            let _ = tell.send(Arc::new(TokioSpawn::new(clock)));
+            ended.await
+        };
         let thread = std::thread::Builder::new().name(format!("banyan-calls-{number}"));
-        let thread = thread.spawn(move || drop(runtime.block_on(ended)))?;
+        let thread = thread.spawn(move || drop(runtime.block_on(run)))?;
+        let spawn = told.recv().map_err(io::Error::other)?;
         Ok(CallThread { spawn, running: Some((keep, thread)) })
     }
 
