@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, IoSlice, Write as _};
+use std::io::{self, IoSlice};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -153,13 +153,33 @@ struct OpenFile {
     direct: Option<File>,
 }
 
+impl OpenFile {
+    fn new(file: File, path: &Path) -> OpenFile {
+        let direct = private().write(true).custom_flags(OFlags::DIRECT.bits().cast_signed()).open(path).ok();
+        OpenFile { file, direct }
+    }
+
+    /// Writes durably; whole blocks go past the page cache, by way of `aligned`.
+    fn write(&mut self, at: u64, bytes: &[u8], aligned: &mut Vec<u8>) -> io::Result<()> {
+        let in_blocks = at.is_multiple_of(BLOCK as u64) && bytes.len().is_multiple_of(BLOCK);
+        if let Some(direct) = self.direct.as_ref().filter(|_| in_blocks) {
+            match write_durably(direct, align(aligned, bytes), at) {
+                // A file system may refuse at the first write rather than at opening.
+                Err(error) if error.kind() == io::ErrorKind::InvalidInput => self.direct = None,
+                result => return result,
+            }
+        }
+        write_durably(&self.file, bytes, at)
+    }
+}
+
 impl DiskWorker {
     fn run(&mut self, ops: &Receiver<(DiskOp, DiskDone)>) {
         while let Ok((op, done)) = ops.recv() {
             match op {
                 DiskOp::Write { file, at, bytes } => done(self.write(&file, at, &bytes), bytes),
-                DiskOp::Allocate { file, len } => done(self.make(&file, zeros(len)), Vec::new()),
-                DiskOp::WriteWhole { file, chunks } => done(self.make(&file, chunks), Vec::new()),
+                DiskOp::Allocate { file, len } => done(self.allocate(&file, len), Vec::new()),
+                DiskOp::WriteWhole { file, chunks } => done(self.write_whole(&file, chunks), Vec::new()),
                 DiskOp::Truncate { file, len } => done(self.truncate(&file, len), Vec::new()),
                 DiskOp::Rename { from, to } => done(self.rename(&from, &to), Vec::new()),
                 DiskOp::Remove { file } => done(self.remove(&file), Vec::new()),
@@ -173,16 +193,7 @@ impl DiskWorker {
             None => self.open(name)?,
         };
         let Some((_, open)) = self.open.get_mut(place) else { return Err(io::ErrorKind::NotFound.into()) };
-        let in_blocks = at.is_multiple_of(BLOCK as u64) && bytes.len().is_multiple_of(BLOCK);
-        if let Some(direct) = open.direct.as_ref().filter(|_| in_blocks) {
-            let block = align(&mut self.aligned, bytes);
-            match write_durably(direct, block, at) {
-                // A file system may refuse at the first write rather than at opening.
-                Err(error) if error.kind() == io::ErrorKind::InvalidInput => open.direct = None,
-                result => return result,
-            }
-        }
-        write_durably(&open.file, bytes, at)
+        open.write(at, bytes, &mut self.aligned)
     }
 
     /// Opens a file for writing, making it if need be; gives its place among the open ones.
@@ -197,26 +208,34 @@ impl DiskWorker {
             }
             Err(error) => return Err(error),
         };
-        let direct = private().write(true).custom_flags(OFlags::DIRECT.bits().cast_signed()).open(&path).ok();
         if self.open.len() >= OPEN_MAX {
             self.open.pop_front();
         }
-        self.open.push_back((name.clone(), OpenFile { file, direct }));
+        self.open.push_back((name.clone(), OpenFile::new(file, &path)));
         Ok(self.open.len() - 1)
     }
 
+    /// Zeros that nobody reads would only fill the page cache.
+    fn allocate(&mut self, name: &str, len: u64) -> io::Result<()> {
+        let zeros = vec![0; CHUNK];
+        let chunks =
+            (0..len).step_by(CHUNK).map(|at| zeros.split_at((len - at).min(CHUNK as u64) as usize).0);
+        self.write_whole(name, chunks)
+    }
+
     /// Makes a file under another name and, once it is whole and durable, gives it its own.
-    fn make(&mut self, name: &str, chunks: impl Iterator<Item = Vec<u8>>) -> io::Result<()> {
+    fn write_whole(&mut self, name: &str, chunks: impl Iterator<Item: AsRef<[u8]>>) -> io::Result<()> {
         let (path, unfinished) = (self.directory.join(name), self.directory.join(format!("{name}.tmp")));
         let written = (|| {
-            let mut file = private().write(true).create(true).truncate(true).open(&unfinished)?;
+            let file = private().write(true).create(true).truncate(true).open(&unfinished)?;
+            let (mut open, mut at) = (OpenFile::new(file, &unfinished), 0);
             for chunk in chunks {
-                file.write_all(&chunk)?;
                 // In small portions and with pauses: the log's writes share the device.
-                file.sync_data()?;
+                open.write(at, chunk.as_ref(), &mut self.aligned)?;
+                at += chunk.as_ref().len() as u64;
                 thread::sleep(BETWEEN_CHUNKS);
             }
-            file.sync_all()
+            open.file.sync_all()
         })();
         if let Err(error) = written {
             // What can't be removed now is removed at the next start.
@@ -281,11 +300,6 @@ fn align<'a>(memory: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
         }
         None => &[],
     }
-}
-
-fn zeros(len: u64) -> impl Iterator<Item = Vec<u8>> {
-    let chunks = len.div_ceil(CHUNK as u64);
-    (0..chunks).map(move |n| vec![0; (len - n * CHUNK as u64).min(CHUNK as u64) as usize])
 }
 
 /// Files that only this user reads: they hold numbers and, encrypted or not, secrets.
