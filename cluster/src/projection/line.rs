@@ -5,6 +5,21 @@ use machine::WallTime;
 use serde::{Serialize, Serializer};
 use trunk::Word as _;
 
+/// Appends a JSON object. Every node writes every line, and a derived one would look through each name for what to escape.
+macro_rules! object {
+    ($out:ident, $first:ident: $head:expr, $($name:ident: $value:expr,)*) => {
+        field($out, concat!("{\"", stringify!($first), "\":"), &$head);
+        $(field($out, concat!(",\"", stringify!($name), "\":"), &$value);)*
+        $out.push(b'}');
+    };
+}
+
+fn field(out: &mut Vec<u8>, before: &str, value: &impl Serialize) {
+    out.extend_from_slice(before.as_bytes());
+    // Texts and numbers always have a JSON form, and writing to a Vec can't fail.
+    serde_json::to_writer(out, value).expect("a CDR has a JSON form");
+}
+
 /// Appends the line, without its end.
 pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
     let facts = &cdr.facts;
@@ -12,7 +27,7 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
     let (tag, tag_answer) = facts.tags();
     let (redirect, price) = (cdr.redirect.as_deref(), cdr.price.as_deref());
     let legs = [cdr.ingress_quality, cdr.egress_quality];
-    let line = Line {
+    object! { out,
         seq: number,
         id: cdr.id.to_string(),
         linked_id: cdr.linked.map(|id| id.to_string()),
@@ -33,8 +48,8 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         jip: details.and_then(|it| it.jip.as_deref()),
         attestation: details.and_then(|it| it.attestation).map(|it| it.word()),
         verstat: details.and_then(|it| it.verstat).map(|it| it.word()),
-        tag,
-        tag_answer,
+        tag: tag,
+        tag_answer: tag_answer,
         node_start: cdr.node_start.0,
         node_end: cdr.node_end.0,
         started_at: Civil(cdr.started_at),
@@ -65,9 +80,7 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         amount: price.and_then(|price| price.amount).map(|amount| amount.to_string()),
         currency: price.map(|price| price.currency.as_str()),
         billing_number: cdr.billing_number(),
-    };
-    // Texts and numbers always have a JSON form, and writing to a Vec can't fail.
-    serde_json::to_writer(out, &line).expect("a CDR has a JSON form");
+    }
 }
 
 fn attempts(cdr: &Cdr) -> Vec<Attempt<'_>> {
@@ -84,58 +97,6 @@ fn attempts(cdr: &Cdr) -> Vec<Attempt<'_>> {
 fn worst_mos(legs: [Option<LegQuality>; 2]) -> Option<f64> {
     let scores = legs.iter().flatten().map(|leg| leg.mos_x100).filter(|mos| *mos > 0);
     scores.min().map(|mos| f64::from(mos) / 100.0)
-}
-
-#[derive(Serialize)]
-struct Line<'a> {
-    seq: u64,
-    id: String,
-    linked_id: Option<String>,
-    call_id_a: &'a str,
-    call_id_b: Option<&'a str>,
-    tenant: Option<&'a str>,
-    trunk: Option<&'a str>,
-    account: Option<u8>,
-    direction: &'a str,
-    from: &'a str,
-    to: &'a str,
-    asserted: Option<&'a str>,
-    presented_caller_id: Option<&'a str>,
-    cnam: Option<&'a str>,
-    diversion: &'a [String],
-    charge_number: Option<&'a str>,
-    isup_oli: Option<&'a str>,
-    jip: Option<&'a str>,
-    attestation: Option<&'a str>,
-    verstat: Option<&'a str>,
-    tag: Option<&'a str>,
-    tag_answer: Option<&'a str>,
-    node_start: u64,
-    node_end: u64,
-    started_at: Civil,
-    ringing_at: Option<Civil>,
-    answered_at: Option<Civil>,
-    ended_at: Civil,
-    duration_ms: u64,
-    sip_status: u16,
-    reason: &'a str,
-    hangup_by: &'a str,
-    gateway: Option<&'a str>,
-    attempts: Vec<Attempt<'a>>,
-    redirect_server: Option<&'a str>,
-    redirected_to: Option<&'a str>,
-    redirect_verdict: Option<&'a str>,
-    redirect_rule: Option<&'a str>,
-    codec_a: Option<&'a str>,
-    codec_b: Option<&'a str>,
-    mos: Option<f64>,
-    packets_lost: Option<u64>,
-    events: &'a [String],
-    warnings: &'a [String],
-    tariff: Option<&'a str>,
-    amount: Option<String>,
-    currency: Option<&'a str>,
-    billing_number: Option<&'a str>,
 }
 
 #[derive(Serialize)]
