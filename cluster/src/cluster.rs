@@ -724,8 +724,9 @@ async fn feel(shared: std::sync::Weak<Shared>, seams: Seams) {
 /// What is done now and then: CDRs are written, a full disk is tried again, snapshots are asked for.
 async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
     let (mut was_half, mut told) = (false, (0, 0));
-    for turn in 0u64.. {
-        seams.spawn.sleep_until(seams.clock.now() + UPKEEP).await;
+    let mut cdrs_due = Instant::ZERO;
+    loop {
+        seams.spawn.sleep_until(seams.clock.now().next_beat(UPKEEP)).await;
         let Some(shared) = shared.upgrade() else { return };
         let half = shared.raft.group.leader().0 == Leader::Me && shared.raft.is_half_changed();
         if half && was_half {
@@ -741,7 +742,11 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
         told.1 -= 1;
         removal::tell(shared.node, &shared.raft, &shared.replica, &seams);
         shared.lead();
-        shared.projection.flush();
+        // Beside shards, each node's report of what it has written would be most of the main group's entries.
+        if seams.clock.now() >= cdrs_due || shared.replica.read(|state| state.shards().is_empty()) {
+            cdrs_due = seams.clock.now().next_beat(CDRS_BESIDE_SHARDS);
+            shared.projection.flush();
+        }
         let peers: Vec<u64> = shared.raft.peers().iter().map(|peer| peer.node).collect();
         if let Some((node, span)) = shared.projection.wants(seams.clock.now(), &peers) {
             shared.raft.ask_cdrs(NodeId(node), span);
@@ -751,9 +756,7 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
         let known = shared.replica.read(|state| {
             state.nodes().find(|(id, _)| *id == shared.node).map_or(0, |(_, node)| node.cdrs_durable)
         });
-        // Beside shards these reports would be most of the main group's entries.
-        let is_turn = turn % REPORT_TURNS == 0 || shared.replica.read(|state| state.shards().is_empty());
-        if is_turn && durable > known && shared.proposer.backlog().commands < REPORT_MAX {
+        if durable > known && shared.proposer.backlog().commands < REPORT_MAX {
             shared.proposer.tell(Command::CdrsDurable(durable), Urgency::Lazy);
         }
         let written = shared.log.syncs().sample().bytes;
@@ -782,6 +785,6 @@ const CLOSE_MAX: Duration = Duration::from_secs(5);
 const CLOSE_STEP: Duration = Duration::from_millis(10);
 /// While the log is slow, reports of CDRs do not add to it.
 const REPORT_MAX: usize = 1000;
-const REPORT_TURNS: u64 = 4;
+const CDRS_BESIDE_SHARDS: Duration = Duration::from_secs(1);
 /// So many CDRs may wait before readiness goes off.
 const CDRS_MAX: usize = 1_000_000;

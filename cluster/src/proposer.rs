@@ -42,6 +42,8 @@ pub struct Pace {
     pub lazy: Duration,
     /// When a batch without an answer is sent again the first time; the pause doubles up to 16 times this.
     pub resend: Duration,
+    /// What is not urgent waits for the next of these beats instead, so that batches of several nodes share a round.
+    pub beat: Option<Duration>,
 }
 
 impl Default for Pace {
@@ -53,6 +55,7 @@ impl Default for Pace {
             soon: Duration::from_millis(6),
             lazy: Duration::from_millis(20),
             resend: Duration::from_millis(500),
+            beat: None,
         }
     }
 }
@@ -338,17 +341,20 @@ impl Proposer {
             return;
         }
         let first = stream.open.is_empty();
-        let patience = match urgency {
-            Urgency::Urgent => Duration::ZERO,
-            Urgency::Soon => self.shared.pace.soon,
-            Urgency::Lazy => self.shared.pace.lazy,
+        // A full batch has no room for company.
+        let is_urgent = urgency == Urgency::Urgent || stream.open.len() + 1 >= BATCH_MAX;
+        let (now, pace) = (self.shared.clock.now(), &self.shared.pace);
+        let wanted_by = match (pace.beat, urgency) {
+            (_, Urgency::Urgent) => now,
+            (Some(beat), _) => now.next_beat(beat),
+            (None, Urgency::Soon) => now + pace.soon,
+            (None, Urgency::Lazy) => now + pace.lazy,
         };
-        let wanted_by = self.shared.clock.now() + patience;
-        let sooner = wanted_by < stream.wanted_by || (urgency == Urgency::Urgent && !stream.urgent);
+        let sooner = wanted_by < stream.wanted_by || (is_urgent && !stream.urgent);
         if first || sooner {
             stream.wanted_by = wanted_by;
         }
-        stream.urgent |= urgency == Urgency::Urgent;
+        stream.urgent |= is_urgent;
         if let Some(ask) = ask {
             let index = stream.open.len();
             stream.asks.push((index, ask));
@@ -555,6 +561,24 @@ mod tests {
         proposer.tell(Command::Tick, Urgency::Lazy);
         proposer.tell(Command::Tick, Urgency::Urgent);
         assert_eq!(sent(&proposer, clock.now()).expect("at once").batch.commands.len(), 2);
+    }
+
+    #[test]
+    fn with_a_beat_commands_wait_for_it_unless_one_is_urgent_or_their_batch_is_full() {
+        let (proposer, clock) = booted_at(Pace { beat: Some(Duration::from_millis(20)), ..Pace::default() });
+        clock.turn(7_000);
+        proposer.tell(Command::Tick, Urgency::Soon);
+        assert!(sent(&proposer, clock.turn(12_999)).is_none());
+        proposer.tell(Command::Tick, Urgency::Lazy);
+        let both = sent(&proposer, clock.turn(1)).expect("on the beat");
+        assert_eq!(both.batch.commands.len(), 2);
+        apply(&proposer, &both);
+        proposer.tell(Command::Tick, Urgency::Urgent);
+        apply(&proposer, &sent(&proposer, clock.now()).expect("at once"));
+        (1..BATCH_MAX).for_each(|_| proposer.tell(Command::Tick, Urgency::Soon));
+        assert!(sent(&proposer, clock.turn(1)).is_none());
+        proposer.tell(Command::Tick, Urgency::Soon);
+        assert!(sent(&proposer, clock.now()).is_some());
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! A round costs the same whatever it carries (a write, a sync, a request and an answer for each follower), and one node's
 //! stream of batches does not know of another's. So two rounds are some time apart: a quiet leader adds nothing, since its last
-//! round was long ago. A slow disk makes larger rounds.
+//! round was long ago. A slow disk makes larger rounds. A batch that was sent on a beat waits a moment for the others of its beat.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use machine::Instant;
 use tokio::sync::Notify;
 
 use crate::cluster::Seams;
-use crate::command::Stamped;
+use crate::command::{Batch, Stamped};
 use crate::raft::Group;
 
 /// What is done if a batch does not reach the log.
@@ -26,6 +26,7 @@ pub(crate) struct Rounds {
 struct Shared {
     wake: Notify,
     queue: Mutex<Queue>,
+    company: Box<dyn Fn(&Batch) -> usize + Send + Sync>,
 }
 
 #[derive(Default)]
@@ -35,16 +36,24 @@ struct Queue {
     /// How many batches of the present round have not been applied or refused.
     under_way: usize,
     begun: Instant,
+    /// How many batches those that wait expect at the least, and until when.
+    expected: usize,
+    until: Option<Instant>,
 }
 
 impl Rounds {
-    pub(crate) fn new() -> Rounds {
-        Rounds { shared: Arc::new(Shared { wake: Notify::new(), queue: Mutex::default() }) }
+    /// `company` says how many batches are sent at the same moment as one, itself included.
+    pub(crate) fn new(company: impl Fn(&Batch) -> usize + Send + Sync + 'static) -> Rounds {
+        let company = Box::new(company);
+        Rounds { shared: Arc::new(Shared { wake: Notify::new(), queue: Mutex::default(), company }) }
     }
 
     /// Puts a batch into the next round; `refused` is called if it does not reach the log.
     pub(crate) fn join(&self, stamped: Arc<Stamped>, refused: impl FnOnce() + Send + 'static) {
-        self.lock().waiting.push((stamped, Box::new(refused)));
+        let (company, mut queue) = ((self.shared.company)(&stamped.batch), self.lock());
+        queue.expected = if queue.waiting.is_empty() { company } else { queue.expected.min(company) };
+        queue.waiting.push((stamped, Box::new(refused)));
+        drop(queue);
         self.shared.wake.notify_one();
     }
 
@@ -93,8 +102,12 @@ impl Rounds {
         if now < queue.begun + GATHER && queue.round > 0 {
             return Next::At(queue.begun + GATHER);
         }
+        let until = *queue.until.get_or_insert(now + GATHER);
+        if queue.waiting.len() < queue.expected && now < until {
+            return Next::At(until);
+        }
         queue.round += 1;
-        (queue.under_way, queue.begun) = (queue.waiting.len(), now);
+        (queue.under_way, queue.begun, queue.until) = (queue.waiting.len(), now, None);
         Next::Round(queue.round, std::mem::take(&mut queue.waiting))
     }
 
@@ -135,7 +148,6 @@ mod tests {
     use machine::ClusterTime;
 
     use super::*;
-    use crate::command::Batch;
 
     fn at(ms: u64) -> Instant {
         Instant::ZERO + Duration::from_millis(ms)
@@ -159,7 +171,7 @@ mod tests {
 
     #[test]
     fn what_comes_while_a_round_is_under_way_goes_together_in_the_next() {
-        let rounds = Rounds::new();
+        let rounds = Rounds::new(|_| 1);
         join(&rounds, 1);
         assert_eq!(round(&rounds, at(1)), Some((1, vec![1])));
         join(&rounds, 2);
@@ -171,8 +183,21 @@ mod tests {
     }
 
     #[test]
+    fn batches_of_a_beat_wait_for_each_other_three_milliseconds_at_most_and_others_for_nobody() {
+        let rounds = Rounds::new(|batch| if batch.seq < 9 { 2 } else { 1 });
+        join(&rounds, 1);
+        assert_eq!(round(&rounds, at(20)), None);
+        join(&rounds, 2);
+        assert_eq!(round(&rounds, at(21)), Some((1, vec![1, 2])));
+        join(&rounds, 3);
+        assert_eq!([40, 42, 43].map(|ms| round(&rounds, at(ms))), [None, None, Some((2, vec![3]))]);
+        join(&rounds, 9);
+        assert_eq!(round(&rounds, at(60)), Some((3, vec![9])));
+    }
+
+    #[test]
     fn a_round_is_over_when_all_of_it_is() {
-        let rounds = Rounds::new();
+        let rounds = Rounds::new(|_| 1);
         join(&rounds, 1);
         join(&rounds, 2);
         assert_eq!(round(&rounds, at(1)), Some((1, vec![1, 2])));
@@ -185,7 +210,7 @@ mod tests {
 
     #[test]
     fn a_round_without_a_majority_keeps_nobody_waiting_for_long() {
-        let rounds = Rounds::new();
+        let rounds = Rounds::new(|_| 1);
         join(&rounds, 1);
         assert_eq!(round(&rounds, at(1)), Some((1, vec![1])));
         join(&rounds, 2);

@@ -102,6 +102,8 @@ struct Inner {
     health: LogHealth,
     /// Whether entries wait for [`Log::flush`], or for something that can't.
     patient: bool,
+    /// Entries below this index wait, too: a majority has them.
+    settled: u64,
     /// Whether there is something that can't while a write is under way.
     hurried: bool,
     /// A buffer whose memory is used again.
@@ -164,6 +166,11 @@ impl Log {
         }
     }
 
+    /// A majority has the entries below this index: those that come here only now wait for [`Log::flush`].
+    pub fn set_settled(&self, below: u64) {
+        self.shared.lock().settled = below;
+    }
+
     /// Writes what waits.
     pub fn flush(&self) {
         let mut inner = self.shared.lock();
@@ -179,8 +186,8 @@ impl Log {
         }
         let mut inner = self.shared.lock();
         fill(&mut Appender(&mut inner));
-        if inner.patient && !matches!(inner.health, LogHealth::Failed(_)) && inner.filling.len() < PATIENT_MAX
-        {
+        let can_wait = inner.patient || inner.places.back().is_some_and(|it| it.at.index < inner.settled);
+        if can_wait && !matches!(inner.health, LogHealth::Failed(_)) && inner.filling.len() < PATIENT_MAX {
             inner.waiting.push(done);
             return;
         }

@@ -76,6 +76,7 @@ impl Log {
             stalled: None,
             health: LogHealth::Writing,
             patient: false,
+            settled: 0,
             hurried: false,
             spare: Vec::new(),
             places: VecDeque::new(),

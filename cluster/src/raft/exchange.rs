@@ -15,7 +15,7 @@ use crate::shard::ShardId;
 
 /// Who waits for which answer.
 pub(super) struct Exchange {
-    shard: ShardId,
+    pub(super) shard: ShardId,
     frames: Option<Arc<dyn Frames>>,
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
@@ -110,8 +110,8 @@ impl Channel {
         self.number = self.number.wrapping_add(1);
         let ticket = Ticket { channel: self.id, number };
         if let Request::Append(append) = &request {
-            let (term, has_entries) = (append.vote.leader_id.term, !append.entries.is_empty());
-            self.exchange.followers.sent(self.to, ticket, term, self.now(), has_entries);
+            let is_awaited = append.entries.last().is_some_and(|it| Some(it.log_id) > append.leader_commit);
+            self.exchange.followers.sent(self.to, ticket, append.vote.leader_id.term, self.now(), is_awaited);
         }
         let frame = Frame::Ask(ticket, request);
         self.exchange.send(self.to, purpose, &frame).then_some(number)

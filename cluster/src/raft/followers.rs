@@ -43,6 +43,8 @@ struct Follower {
     acknowledged: Option<(u64, Instant)>,
     /// How long answers to entries take, mostly.
     delay: Duration,
+    /// How many heartbeats were left out since the last one.
+    spared: u32,
     bell: Arc<Bell>,
 }
 
@@ -51,7 +53,8 @@ struct Sent {
     ticket: Ticket,
     term: u64,
     at: Instant,
-    has_entries: bool,
+    /// Whether it has entries that are not committed yet. Others are written without haste.
+    is_awaited: bool,
 }
 
 /// Calls whoever sends a follower its entries.
@@ -93,9 +96,9 @@ impl Followers {
     }
 
     /// A request of this term goes to a follower.
-    pub(super) fn sent(&self, to: u64, ticket: Ticket, term: u64, at: Instant, has_entries: bool) {
+    pub(super) fn sent(&self, to: u64, ticket: Ticket, term: u64, at: Instant, is_awaited: bool) {
         let mut known = self.lock();
-        known.followers.entry(to).or_default().sent(Sent { ticket, term, at, has_entries });
+        known.followers.entry(to).or_default().sent(Sent { ticket, term, at, is_awaited });
     }
 
     /// A follower has answered.
@@ -116,6 +119,16 @@ impl Followers {
             known.choose(now);
         }
         known.close.contains(&node)
+    }
+
+    /// Whether a follower gets the heartbeat that is due. One without a vote never stands for election, and no lease rests on its
+    /// answer: it gets only so many as it needs to write its log.
+    pub(super) fn takes_heartbeat(&self, node: u64) -> bool {
+        let mut known = self.lock();
+        let votes = known.voters.contains(&node);
+        let spared = &mut known.followers.entry(node).or_default().spared;
+        *spared = if votes || *spared >= SPARED_MAX { 0 } else { *spared + 1 };
+        *spared == 0
     }
 
     /// What calls the sender of a follower's entries.
@@ -167,14 +180,15 @@ impl Follower {
         let Some(found) = self.sent.iter().position(|it| it.ticket == ticket) else { return };
         let Some(newest) = self.sent.drain(..=found).next_back().filter(|_| is_success) else { return };
         self.acknowledged = self.acknowledged.max(Some((newest.term, newest.at)));
-        if newest.has_entries {
+        if newest.is_awaited {
             self.delay = (self.delay * 7 + now.since(newest.at)) / 8;
         }
     }
 
     /// How long its answers take: one that is still awaited counts, too.
     fn delay(&self, now: Instant) -> Duration {
-        self.sent.front().map_or(Duration::ZERO, |oldest| now.since(oldest.at)).max(self.delay)
+        let late = |it: &Sent| now.since(if it.is_awaited { it.at } else { it.at + REST * 2 });
+        self.sent.iter().map(late).fold(self.delay, Duration::max)
     }
 }
 
@@ -184,6 +198,8 @@ pub(super) const REST: Duration = Duration::from_millis(100);
 const CHOICE: Duration = Duration::from_millis(200);
 /// In a cluster of three both followers are close: the quicker one decides how long a commit takes.
 const CLOSE_MIN: usize = 2;
+/// A node without a vote gets one heartbeat in four: well within the time that an answer to entries may take.
+const SPARED_MAX: u32 = 3;
 /// So many requests are on their way to a follower at most: a window of entries, and as many heartbeats.
 const SENT_MAX: usize = 64;
 
@@ -201,7 +217,7 @@ mod tests {
     }
 
     fn sent(ticket: Ticket, term: u64, at: Instant) -> Sent {
-        Sent { ticket, term, at, has_entries: true }
+        Sent { ticket, term, at, is_awaited: true }
     }
 
     #[test]
@@ -278,6 +294,23 @@ mod tests {
         assert_eq!(close(&followers, 2200), [1, 2]);
         answers_after(&followers, 4, 1);
         assert_eq!(close(&followers, 2400), [1, 4]);
+    }
+
+    #[test]
+    fn one_that_writes_committed_entries_without_haste_is_not_held_slow_unless_it_falls_silent() {
+        let mut follower = Follower::default();
+        follower.sent(Sent { is_awaited: false, ..sent(ticket(1), 1, at(0)) });
+        assert_eq!([at(200), at(250)].map(|now| follower.delay(now).as_millis()), [0, 50]);
+        follower.answered(ticket(1), true, at(250));
+        assert_eq!(follower.delay(at(250)), Duration::ZERO);
+    }
+
+    #[test]
+    fn a_voter_gets_every_heartbeat_and_another_node_every_fourth() {
+        let followers = Followers::default();
+        followers.set_voters([1].into());
+        let beats = |node| (1..=8).filter(|_| followers.takes_heartbeat(node)).collect::<Vec<_>>();
+        assert_eq!((beats(1), beats(2)), ((1..=8).collect(), vec![4, 8]));
     }
 
     fn rung(followers: &Followers) -> Vec<u64> {

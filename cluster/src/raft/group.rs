@@ -12,7 +12,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
-use openraft::raft::{ClientWriteResult, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, ClientWriteResult, TransferLeaderRequest, VoteRequest};
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Config, ServerState};
 
@@ -62,7 +62,7 @@ impl Group {
         let Seams { clock, spawn, disk, frames, .. } = seams;
         let config = Arc::new(config.validate().map_err(|error| Stopped::new(&error))?);
         let (ambient, store) =
-            (Ambient::new(spawn.clone(), chance), Store::new(log.clone(), frames.is_some()));
+            (Ambient::new(spawn.clone(), chance), Store::new(log.clone(), frames.is_some().then_some(node)));
         let exchange = Exchange::new(shard, frames, clock, spawn, first_ticket);
         let network = Network { exchange: exchange.clone(), disk: disk.clone(), patience: detect };
         let inbox = Inbox::new(disk.clone(), replicated.clone());
@@ -257,12 +257,13 @@ impl Group {
     /// Makes the answer to a request. If Raft has stopped there is nothing to say.
     pub(super) async fn answer(self, from: NodeId, request: Request) -> Option<Answer> {
         let raft = &self.raft;
+        match &request {
+            Request::Append(request) if !request.entries.is_empty() => self.settle(request),
+            Request::Mention(_) => {}
+            // A heartbeat or a candidate is answered once all before it is on disk.
+            _ => self.log.flush(),
+        }
         match request {
-            Request::Append(request) if request.entries.is_empty() => {
-                // A heartbeat is answered once all before it is on disk.
-                self.log.flush();
-                raft.append_entries(request).await.ok().map(Answer::Appended)
-            }
             Request::Append(request) => raft.append_entries(request).await.ok().map(Answer::Appended),
             Request::Mention(request) => {
                 let answer = raft.append_entries(request).await.ok();
@@ -277,6 +278,15 @@ impl Group {
             Request::Delivered(delivered) => self.inbox.install(from, raft, delivered).await,
             // About the members of the cluster.
             Request::Change(_) | Request::Meet(_) | Request::Inquire(_) => None,
+        }
+    }
+
+    /// A follower of a shard that is not close gets entries when they are committed, for the sake of its own calls. Nobody waits
+    /// for its disk then. In the main group it gets them seldom anyhow.
+    fn settle(&self, request: &AppendEntriesRequest<TypeConfig>) {
+        let settled = request.leader_commit.map_or(0, |at| at.index + 1);
+        if self.exchange.shard != ShardId::MAIN {
+            self.log.set_settled(settled);
         }
     }
 

@@ -123,6 +123,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        if self.is_heartbeat && !self.exchange.followers.takes_heartbeat(self.to) {
+            return Box::pin(std::future::ready(Err(self.unreachable().into())));
+        }
         let channel = self.exchange.open(self.to);
         let pipeline = Pipeline::new(channel, input, self.to, self.patience, self.is_heartbeat);
         let pipeline: BoxStream<'s, _> = Box::pin(pipeline);

@@ -7,6 +7,7 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ::machine::museum::planted;
+use call::NodeId;
 use futures::channel::oneshot;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -23,14 +24,24 @@ use crate::log::{Done, Log};
 pub(super) struct Store {
     log: Log,
     recent: Arc<Mutex<VecDeque<EntryOf<TypeConfig>>>>,
-    recent_max: usize,
+    /// This node, if there may be followers, which want its entries again.
+    linked: Option<NodeId>,
 }
 
 impl Store {
-    /// `linked`: whether there may be followers, which want entries again.
-    pub(super) fn new(log: Log, linked: bool) -> Store {
-        let recent_max = if linked { RECENT_LINKED_MAX } else { RECENT_ALONE_MAX };
-        Store { log, recent: Arc::default(), recent_max }
+    pub(super) fn new(log: Log, linked: Option<NodeId>) -> Store {
+        Store { log, recent: Arc::default(), linked }
+    }
+
+    /// Forgets the entries that will hardly be asked for.
+    fn trim(&self, recent: &mut VecDeque<EntryOf<TypeConfig>>) {
+        let leader = recent.back().map(|it| NodeId(it.log_id.leader_id.node_id));
+        let most = if leader == self.linked { RECENT_LEADING_MAX } else { RECENT_MAX };
+        if recent.len() > most {
+            // Only what can be read back from disk may be forgotten, and what is not committed is still to be applied.
+            let needed = self.log.durable().min(self.log.committed().map_or(0, |at| at.index));
+            while recent.len() > most && recent.pop_front_if(|it| it.index() < needed).is_some() {}
+        }
     }
 
     fn recent(&self) -> MutexGuard<'_, VecDeque<EntryOf<TypeConfig>>> {
@@ -146,13 +157,7 @@ impl RaftLogStorage<TypeConfig> for Store {
             }
         };
         self.log.append(fill, Box::new(move |result| callback.io_completed(result)));
-        if recent.len() > self.recent_max {
-            // Only what can be read back from disk may be forgotten.
-            let durable = self.log.durable();
-            while recent.len() > self.recent_max && recent.front().is_some_and(|it| it.index() < durable) {
-                recent.pop_front();
-            }
-        }
+        self.trim(&mut recent);
         Ok(())
     }
 
@@ -228,9 +233,9 @@ const NORMAL: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 /// Entries kept in memory: enough for `apply`, which follows at once. Few, so that what is dropped is still in
 /// the processor's cache.
-const RECENT_ALONE_MAX: usize = 64;
-/// With followers: what one that stumbles for a second or two still finds in memory.
-const RECENT_LINKED_MAX: usize = 1024;
+const RECENT_MAX: usize = 64;
+/// By a leader: what a follower that stumbles for a second or two still finds in memory.
+const RECENT_LEADING_MAX: usize = 1024;
 /// What fits into one request to a follower. The heaviest things, INVITEs of 8 KiB, make it 4 MiB; with the
 /// entry that goes beyond it, a frame stays below [`env::FRAME_MAX`].
 pub(super) const WEIGHT_MAX: usize = 512;

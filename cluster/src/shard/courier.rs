@@ -1,16 +1,18 @@
 //! Carries the mail between a shard and the main group. The shard's leader does; any other of its nodes steps in when letters
 //! lie for too long, since the leader may be cut off from the main group.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Instant;
 use machine::museum::planted;
 
-use super::MainGroup;
 use super::member::Member;
-use crate::command::Command;
+use super::{MainGroup, Order, ShardCommand};
+use crate::command::{Batch, Command};
 use crate::proposer::Urgency;
 use crate::raft::Leader;
+use crate::replica::Replica;
 
 /// What one node remembers of one shard's mail.
 #[derive(Debug, Default)]
@@ -59,11 +61,23 @@ impl Courier {
             ((has_orders || owes_receipt) && self.ordered <= obeyed).then(|| post.parcel(obeyed))
         });
         if let Some(parcel) = parcel {
-            let urgency = if parcel.letters.is_empty() { Urgency::Lazy } else { Urgency::Urgent };
+            let is_awaited =
+                parcel.letters.iter().any(|it| !matches!(it, Order::Lend(..) | Order::Forget(_)));
+            let urgency = if is_awaited { Urgency::Urgent } else { Urgency::Lazy };
             (self.ordered, self.receipt_due) =
                 (parcel.after + parcel.letters.len() as u64, now + RECEIPT_EVERY);
             member.outbox.proposer.tell(Command::Orders(Box::new(parcel)), urgency);
         }
+    }
+}
+
+/// How many batches reach the main group together with one: all shards send their news on the same beat.
+pub(crate) fn news_company(replica: Arc<Replica>) -> impl Fn(&Batch) -> usize {
+    let is_news =
+        |command: &Command| matches!(command, Command::Shard(it) if matches!(**it, ShardCommand::News(..)));
+    move |batch| match batch.commands.last().is_some_and(is_news) {
+        true => replica.read(|state| state.shards().iter().count()),
+        false => 1,
     }
 }
 

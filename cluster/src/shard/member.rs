@@ -13,7 +13,7 @@ use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use machine::Instant;
 
 use super::files::Files;
-use super::{Audience, MainGroup, ShardCommand, ShardId, ShardState};
+use super::{Audience, BEAT, MainGroup, ShardCommand, ShardId, ShardState};
 use crate::cluster::{OpenError, Seams, chance};
 use crate::command::{Command, Stamped};
 use crate::log::{Log, LogHealth};
@@ -63,7 +63,8 @@ impl Member {
         log.syncs().count_in(&main.syncs);
         let (state, place) = find_snapshot(&*seams.disk, ShardState::from_snapshot)?;
         // No heartbeat makes up for a lost word of a commit.
-        let proposer = main.proposer.beside(Pace { resend: config.detect / 2, ..config.pace });
+        let proposer =
+            main.proposer.beside(Pace { resend: config.detect / 2, beat: Some(BEAT), ..config.pace });
         let (state, applied, audience) = (Mutex::new(state), AtomicU64::new(0), main.audience.clone());
         let copy = Arc::new(ShardCopy { node, state, applied, proposer: proposer.clone(), audience });
         let (detect, replicated) = (config.detect, copy.clone());
@@ -79,8 +80,9 @@ impl Member {
         };
         let group = Group::start_quiet(begin).await.map_err(RaftError::Stopped)?;
         let replica = main.replica.clone();
-        let outbox =
-            Outbox { proposer, group, rounds: Rounds::new(), time: Arc::new(move |_| replica.time()), seams };
+        let users = replica.read(|state| state.shards().get(id).map_or(1, |it| it.users.len()));
+        let rounds = Rounds::new(move |_| users);
+        let outbox = Outbox { proposer, group, rounds, time: Arc::new(move |_| replica.time()), seams };
         Ok(Member { id, outbox, log, main, copy, carried: Mutex::default(), running: Mutex::default() })
     }
 

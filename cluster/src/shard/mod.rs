@@ -17,10 +17,12 @@ mod state;
 mod upkeep;
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 pub(crate) use audience::Audience;
+pub(crate) use courier::news_company;
 pub(crate) use mail::Post;
 pub use mail::{News, Nonce, Order, Parcel, ShardCommand, Whole};
 pub(crate) use outline::tokens_for;
@@ -54,6 +56,10 @@ impl fmt::Display for ShardId {
         self.0.fmt(f)
     }
 }
+
+/// The beat on which the nodes of a shard propose, and on which they are woken anyhow. A round costs the same whatever it
+/// carries, so that shards which each made as many as the main group would make a call dearer with every shard.
+const BEAT: Duration = Duration::from_millis(20);
 
 /// The upper twelve bits of a salt are the lower ones of a shard's number.
 const TAG_AT: u32 = 52;

@@ -98,6 +98,7 @@ impl Router {
             && !matches!(&command, CallCommand::Change(change) if !matches!(change, Change::Attempt(_)));
         way.is_pressing |= is_end(&command) && urgency == Urgency::Urgent;
         let member = self.members.get(&way.group);
+        let urgency = if member.is_some() && !way.is_pressing { Urgency::Soon } else { urgency };
         if member.is_none() && way.is_blocked {
             // The main group decides by all that this node knows.
             self.carry_all();

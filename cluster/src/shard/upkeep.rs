@@ -12,7 +12,7 @@ use super::elector::{Elector, Sight};
 use super::mail::PARCEL_MAX;
 use super::member::{Member, lock};
 use super::router::Router;
-use super::{MainGroup, ShardCommand, ShardId, Whole, files};
+use super::{BEAT, MainGroup, ShardCommand, ShardId, Whole, files};
 
 use crate::raft::Leader;
 use crate::state::{LiveCall, Shard, State, is_orphan};
@@ -77,7 +77,8 @@ impl Upkeep {
         let place = self.replicas.iter().take_while(|it| **it != config.node).count();
         let (mut courier, mut elector) =
             (Courier::default(), Elector::new(config.detect, place as u32, main.now()));
-        let (mut chores_due, mut snapshot_at, mut linked) = (Instant::ZERO, 0, 0);
+        let (mut write_due, mut chores_due, mut snapshot_at, mut linked) =
+            (Instant::ZERO, Instant::ZERO, 0, 0);
         member.probe();
         if place == 0 && member.log.last().is_none() {
             self.stand(member);
@@ -97,6 +98,11 @@ impl Upkeep {
                 && !planted("shard-keeps-its-leader")
             {
                 self.stand(member);
+            }
+            if now >= write_due {
+                // The leader waits `detect` for the answers.
+                write_due = now.next_beat(WRITE_EVERY.min(config.detect / 4));
+                member.log.flush();
             }
             if now >= chores_due {
                 chores_due = now.next_beat(CHORES);
@@ -166,8 +172,8 @@ impl Upkeep {
     }
 }
 
-/// The beat on which a node is woken anyhow.
-const BEAT: Duration = Duration::from_millis(20);
+/// How often entries are written that were committed before they came.
+const WRITE_EVERY: Duration = Duration::from_millis(100);
 const CHORES: Duration = Duration::from_millis(100);
 /// So many calls of a node leave a closing shard with each of them.
 const FETCHED_AT_ONCE: usize = 100;

@@ -54,6 +54,22 @@ fn told(told: &Told) -> Vec<u64> {
     told.lock().unwrap().iter().map(|result| *result.as_ref().unwrap()).collect()
 }
 
+#[test]
+fn entries_that_a_majority_has_wait_for_a_flush_or_for_one_that_it_has_not() {
+    let (disk, heard) = (MemDisk::default(), Told::default());
+    let log = open(&disk).unwrap();
+    let after = |work: &dyn Fn()| {
+        work();
+        disk.settle();
+        told(&heard)
+    };
+    log.set_settled(3);
+    assert_eq!(after(&|| append(&log, 1, &heard)), [0; 0]);
+    assert_eq!(after(&|| log.flush()), [1]);
+    assert_eq!(after(&|| append(&log, 2, &heard)), [1]);
+    assert_eq!(after(&|| append(&log, 3, &heard)), [1, 2, 3]);
+}
+
 /// Every entry of a log, checked against what was written.
 fn entries(log: &Log) -> Vec<u64> {
     let read = log.read(0, u64::MAX).unwrap();

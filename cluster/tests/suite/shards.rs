@@ -368,13 +368,34 @@ fn every_node_knows_the_ports_of_calls_that_wait_for_their_shard() {
 fn the_writes_of_a_shard_count_among_those_of_its_node() {
     virtually(|| async {
         let nodes = sharded(9, Vec::new()).await;
-        calls(&nodes, &[9], 0..1).await;
-        let before = nodes.node(9).status().syncs.count;
-        // Each waits for a write of its own. A node without a vote writes the main log with a heartbeat only.
+        calls(&nodes, &[7], 0..1).await;
+        let before = nodes.node(7).status().syncs.count;
+        // Each waits for a write of the shard's leader. A node without a vote writes the main log with a heartbeat only.
         for number in 1..=20 {
-            call(&nodes, 9, number, |_| ()).await;
+            call(&nodes, 7, number, |_| ()).await;
         }
         pause(20).await;
-        assert!(nodes.node(9).status().syncs.count - before >= 20);
+        assert!(nodes.node(7).status().syncs.count - before >= 20);
+    });
+}
+
+#[test]
+fn a_busy_shard_writes_once_a_beat_on_two_disks_and_on_the_third_when_that_is_needed() {
+    virtually(|| async {
+        let mut nodes = sharded(9, Vec::new()).await;
+        calls(&nodes, &[7, 8, 9], 0..100).await;
+        let writes = |nodes: &Nodes| [7, 8, 9].map(|id| (nodes.node(id).status().syncs.count, id));
+        let before = writes(&nodes);
+        calls(&nodes, &[7, 8, 9], 100..500).await;
+        let mut made = writes(&nodes);
+        made.iter_mut().zip(before).for_each(|(now, before)| now.0 -= before.0);
+        made.sort_unstable();
+        // Two seconds have 100 beats and 20 tenths; each node writes the main log about 14 times besides.
+        let [(seldom, far), (second, one), (most, other)] = made;
+        assert!(seldom <= 45 && second >= 100 && most <= 130, "{made:?}");
+
+        nodes.kill(if one == 7 { other } else { one });
+        assert_eq!(let_in(&calls(&nodes, &[7, far], 500..700).await), 200);
+        assert!(kept(&nodes).1 > 450, "the shard has gone on: {:?}", kept(&nodes));
     });
 }

@@ -59,7 +59,7 @@ pub fn server(args: &ServerArgs) -> Result {
 }
 
 async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result {
-    let clock = Arc::new(SystemClock::start());
+    let clock = Arc::new(SystemClock::in_step());
     let certificates = Certificates::read(file, clock.clone())?;
     let mut config = settings(file, certificates.as_ref());
     config.authorities = vouchers(file).map_err(Failure::No)?.map(Arc::new);

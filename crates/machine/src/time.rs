@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A point on a node's own monotonic clock, in nanoseconds since that node started. Never leaves the node.
+/// A point on a node's own monotonic clock, in nanoseconds since that node started, or a second before at most. Never leaves the node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(u64);
 

@@ -19,6 +19,14 @@ impl SystemClock {
         SystemClock { start: tokio::time::Instant::now() }
     }
 
+    /// A clock that read zero at the last whole second of civil time. The beats of nodes that agree on that time fall together,
+    /// and what they send on them shares rounds and wake-ups. Nothing else rests on it.
+    pub fn in_step() -> SystemClock {
+        let clock = SystemClock::start();
+        let past = std::time::Duration::from_micros(clock.wall_us() % 1_000_000);
+        SystemClock { start: clock.start.checked_sub(past).unwrap_or(clock.start) }
+    }
+
     /// The runtime's name for a point on this clock.
     pub fn to_tokio(&self, at: Instant) -> tokio::time::Instant {
         self.start + std::time::Duration::from_nanos(at.as_nanos())

@@ -428,7 +428,7 @@ async fn tick(parts: Arc<Parts>) {
 
 async fn housekeeping(parts: Arc<Parts>) {
     loop {
-        parts.site.sleep(HOUSEKEEPING).await;
+        parts.site.world.spawn.sleep_until(parts.site.now().next_beat(HOUSEKEEPING)).await;
         parts.responses.expire(parts.site.now());
         parts.keeper.share_homes().await;
         if !parts.keeper.has_departed() {

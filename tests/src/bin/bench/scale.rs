@@ -88,10 +88,10 @@ fn nodes(options: &Options) -> Result<String, BenchError> {
             rounds.push(costs(options, cluster)?);
         }
     }
-    let rates = options
-        .rates
-        .iter()
-        .flat_map(|rate| [format!("CPU s per 1,000 calls at {rate}/s"), "  of the busiest node".to_owned()]);
+    let rates = options.rates.iter().flat_map(|rate| {
+        let below = ["  of the busiest node", "  post-dial delay p50, ms", "  p99"].map(str::to_owned);
+        std::iter::once(format!("CPU s per 1,000 calls at {rate}/s")).chain(below)
+    });
     let mut table = format!(
         "{:36} {:>8} {:>8} {:>6} {:>8} {:>6}\n",
         "all nodes together", "three", "nine", "ratio", "shards", "ratio"
@@ -126,7 +126,8 @@ fn costs(options: &Options, (name, nodes, shard_size): (&str, u8, u8)) -> Result
         let spent: Vec<f64> = each().iter().zip(before).map(|(after, before)| after - before).collect();
         let share = spent.iter().copied().fold(0.0, f64::max) / spent.iter().sum::<f64>();
         println!("{name} {rate}/s: {}", report::line(&outcome));
-        costs.extend([outcome.cpu_s_per_thousand(), outcome.cpu_s_per_thousand() * share]);
+        let cost = outcome.cpu_s_per_thousand();
+        costs.extend([cost, cost * share, outcome.pdd_ms.0, outcome.pdd_ms.1]);
     }
     Ok(costs)
 }
