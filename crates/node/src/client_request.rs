@@ -42,8 +42,23 @@ impl ClientRequests {
 
     /// Sends a request and waits for its final answer; nothing for silence.
     pub(crate) async fn ask(&self, id: CallId, flow: Flow, request: Bytes) -> Option<OwnedMessage> {
-        let (tell, mut told) = unbounded_channel();
+        self.converse(id, flow, request, self.expect(id)).await
+    }
+
+    /// Answers to a request of this name come here from now on.
+    fn expect(&self, id: CallId) -> UnboundedReceiver<Heard> {
+        let (tell, told) = unbounded_channel();
         lock(&self.waiting).insert(id, tell);
+        told
+    }
+
+    async fn converse(
+        &self,
+        id: CallId,
+        flow: Flow,
+        request: Bytes,
+        mut told: UnboundedReceiver<Heard>,
+    ) -> Option<OwnedMessage> {
         let _open = Open { requests: self, id };
         let reliable = flow.transport != Transport::Udp;
         let mut client = NonInviteClient::start(self.site.now(), self.site.config.times, reliable, request);
@@ -80,15 +95,16 @@ impl ClientRequests {
         if count >= REPEATED_MAX {
             self.transport.send(flow, request);
         } else if !is_under_way {
-            let requests = self.clone();
-            self.site.spawn("request", async move { drop(requests.ask(id, flow, request).await) });
+            // Under way before its task runs: the next datagram of the batch may ask for the same.
+            let (requests, told) = (self.clone(), self.expect(id));
+            self.site.spawn("request", async move { drop(requests.converse(id, flow, request, told).await) });
         }
     }
 
     async fn heard(&self, told: &mut UnboundedReceiver<Heard>, due: machine::Instant) -> Option<Heard> {
         tokio::select! {
             biased;
-            heard = told.recv() => heard,
+            heard = told.recv() => heard.or(Some(Heard::Unreachable)),
             () = self.site.world.spawn.sleep_until(due) => None,
         }
     }

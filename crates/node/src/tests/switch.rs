@@ -114,10 +114,16 @@ async fn a_callee_that_answers_a_call_which_ended_with_a_predecessor_gets_ack_an
     );
     let stranger = Peer::bind("127.0.0.4:0".parse().expect("literal")).await;
     stranger.answer(bench.sip, &invite, "200 OK", "").await;
-    bench.callee.answer(bench.sip, &invite, "200 OK", "").await;
-    assert_eq!(header(&bench.callee.expect("ACK sip:callee@").await, "CSeq"), "1 ACK");
+    // The node reads both copies before it does anything else: each gets an ACK, and both one BYE.
+    for _ in 0..2 {
+        bench.callee.answer(bench.sip, &invite, "200 OK", "").await;
+    }
+    for _ in 0..2 {
+        assert_eq!(header(&bench.callee.expect("ACK sip:callee@").await, "CSeq"), "1 ACK");
+    }
     let bye = bench.callee.expect("BYE sip:callee@").await;
     assert_eq!(header(&bye, "To"), "<sip:b@example.net>;tag=callee");
     assert_eq!(bench.callee.expect("BYE ").await, bye, "it is repeated until it is answered");
+    assert!(bench.callee.is_silent());
     assert!(stranger.is_silent());
 }
