@@ -87,8 +87,12 @@ pub struct Cut {
     pub nodes: Option<u64>,
     /// How many of them keep a call, whatever the seed says; 0: all.
     pub shard_size: Option<u8>,
+    /// Whether calls come many times as often as the seed says.
+    pub busy: bool,
 }
 
+/// The version of commands that an older program knows: the last one without shards.
+pub const OLD_PROGRAM: u32 = 9;
 /// When the first call is placed: by then the homes are held.
 pub const FIRST: Instant = Instant::from_nanos(4_000_000_000);
 /// When faults stop and no call is placed any more.
@@ -139,7 +143,8 @@ impl Plan {
         if busy {
             planned.limit = 1_000;
         }
-        planned.place(&mut rng, if busy { BUSY } else { u32::from(planned.shard_size.clamp(1, 3)) });
+        planned
+            .place(&mut rng, if busy || cut.busy { BUSY } else { u32::from(planned.shard_size.clamp(1, 3)) });
         planned.take_desk();
         planned.homes = planned.variety.floating(homes);
         planned.cut(cut);

@@ -71,6 +71,10 @@ impl Arguments {
                 read.digest = true;
                 continue;
             }
+            if word == "--busy" {
+                read.cut.busy = true;
+                continue;
+            }
             if word == "--anew" {
                 read.anew = true;
                 continue;
@@ -137,6 +141,9 @@ pub fn cut_words(cut: &Cut) -> String {
     if let Some(size) = cut.shard_size {
         let _ = write!(words, " --shard-size {size}");
     }
+    if cut.busy {
+        words.push_str(" --busy");
+    }
     if let Some(calls) = cut.calls {
         let _ = write!(words, " --calls {calls}");
     }
@@ -163,7 +170,7 @@ mod tests {
             "--manner fork",
             "--manner rude --calls 2",
             "--calls 1",
-            "--nodes 9 --calls 1",
+            "--nodes 9 --busy --calls 1",
             "",
         ] {
             let read = parse(line).expect("it is good");

@@ -21,7 +21,7 @@ pub use ladder::Ladder;
 
 const USAGE: &str = "\
 usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faults 0,2] [--calls N] [--trace FILE] [--digest]
-                      [--shard-size 0|3|5] [--svg FILE [--call N]] [--log FILTER]
+                      [--shard-size 0|3|5] [--busy] [--svg FILE [--call N]] [--log FILTER]
                                        one world; says what was wrong, and shows the call that it befell. --log info (or
                                        cluster=debug, …) has what the nodes log on stderr
        banyan-sim replay --seed N …    the same
@@ -92,6 +92,7 @@ fn run(seed: u64, arguments: &Arguments) -> ExitCode {
     {
         return usage();
     }
+    museum::watch_over();
     interpose(seed);
     let plan = Plan::of(seed, &arguments.cut);
     let run = Run::of(&plan, !arguments.digest);

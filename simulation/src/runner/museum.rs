@@ -33,12 +33,11 @@ pub fn plant(name: Option<&str>) -> Result<(), ExitCode> {
         eprintln!("no bug is called {name}; `banyan-sim plants` lists them");
         return Err(ExitCode::from(2));
     }
-    watch_over();
     Ok(())
 }
 
-/// A planted bug may let a run go on for ever: one that takes too much of the processor is ended, and is a failure.
-fn watch_over() {
+/// A bug may let a run go on for ever: one that takes too much of the processor is ended, and is a failure.
+pub(super) fn watch_over() {
     std::thread::spawn(|| {
         while sweep::cpu_seconds() < RUN_CPU_S_MAX {
             std::thread::sleep(std::time::Duration::from_millis(500));
@@ -150,8 +149,8 @@ fn clause(ran: &Ran) -> String {
 }
 
 const ENDS: &str = "a run comes to its end";
-/// A run takes half a second; a world that spins takes all that there is.
-const RUN_CPU_S_MAX: f64 = 60.0;
+/// A run takes seconds; a world that spins takes all that there is.
+const RUN_CPU_S_MAX: f64 = 120.0;
 
 #[cfg(test)]
 mod tests {
