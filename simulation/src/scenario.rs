@@ -135,7 +135,7 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
             shard_size: plan.shard_size,
             secret: Secret::new(plan::SECRET),
         }),
-        supports: APPLY_VERSION - u32::from(plan.old),
+        supports: if plan.old { crate::plan::OLD_PROGRAM } else { APPLY_VERSION },
         ..NodeConfig::new(NodeId(id), &format!("n{id}"), listen)
     }
 }

@@ -35,6 +35,7 @@ impl Escrow<'_> {
     pub(super) fn lend(&mut self, id: ShardId, scope: &Scope, needed: u32, price: Money) {
         let (now, state) = (self.state.time, &mut *self.state);
         let parts = state.shards.all.len() as u64 * 2;
+        let ahead = if state.apply_version >= AHEAD_SINCE { AHEAD } else { AHEAD_BEFORE };
         let unlent = room(state, scope).saturating_sub(state.shards.lent(scope));
         let free = trunk_of(scope).and_then(|it| state.balances.free_for(it, &state.resources));
         let Some(shard) = state.shards.all.get_mut(&id).filter(|it| !it.is_closing) else { return };
@@ -50,7 +51,7 @@ impl Escrow<'_> {
         let afforded =
             free.and_then(|free| (free.0.saturating_add(has * paid.0) / parts).checked_div(price.0));
         let wanted =
-            u64::from(needed.saturating_mul(AHEAD).max(BLOCK_MIN)).min((u64::from(unlent) + has) / parts);
+            u64::from(needed.saturating_mul(ahead).max(BLOCK_MIN)).min((u64::from(unlent) + has) / parts);
         let block = wanted.max(has).min(afforded.unwrap_or(u64::MAX));
         if block == 0 || block < has || (block < has * 2 && price == paid) {
             return;
@@ -230,8 +231,12 @@ const fn trunk_of(scope: &Scope) -> Option<&Name> {
     }
 }
 
-/// A loan lasts for so many parcels of news like the last one.
-const AHEAD: u32 = 8;
+/// A loan lasts for so many parcels of news like the last one: for seconds. One that runs out while the main group is slow
+/// sends whole calls there, which makes it slower.
+const AHEAD: u32 = 32;
+/// The first version of commands in which that is so, and what earlier ones lend.
+const AHEAD_SINCE: u32 = 11;
+const AHEAD_BEFORE: u32 = 8;
 /// And has so many tokens at least, where there is room.
 const BLOCK_MIN: u32 = 32;
 /// After so long without a call a loan is recalled.

@@ -15,6 +15,7 @@ pub struct Nodes {
     pub net: Net,
     pub snapshot_every: u64,
     pub shard_size: u8,
+    pub supports: u32,
     pub floating: Vec<cluster::FloatingHome>,
     seed: u64,
     founders: u64,
@@ -33,9 +34,9 @@ impl Nodes {
     pub async fn found_with(seed: u64, founders: u64, change: impl FnOnce(&mut Nodes)) -> Nodes {
         let net = Net::new(seed);
         let (up, disks, rng) = (BTreeMap::new(), BTreeMap::new(), Rng::from_u64(seed ^ 0xD15C));
-        let (snapshot_every, floating) = (128 << 20, Vec::new());
+        let (snapshot_every, floating, supports) = (128 << 20, Vec::new(), cluster::APPLY_VERSION);
         let mut nodes =
-            Nodes { net, snapshot_every, shard_size: 0, floating, seed, founders, up, disks, rng };
+            Nodes { net, snapshot_every, shard_size: 0, supports, floating, seed, founders, up, disks, rng };
         change(&mut nodes);
         nodes.start_all().await;
         nodes
@@ -74,7 +75,7 @@ impl Nodes {
         let mut config = Config::alone(NodeId(id), name(&format!("n{id}")));
         (config.segment_len, config.cdr_file_len) = (128 << 10, 8 << 10);
         config.snapshot_every = self.snapshot_every;
-        config.shard_size = self.shard_size;
+        (config.shard_size, config.supports) = (self.shard_size, self.supports);
         config.peers = (1..=self.founders).map(peer).collect();
         config.floating = self.floating.clone();
         change(&mut config);

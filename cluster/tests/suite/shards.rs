@@ -141,6 +141,21 @@ fn a_lower_limit_holds_as_soon_as_it_is_said_to_and_a_loan_that_nobody_needs_com
 }
 
 #[test]
+fn a_loan_lasts_for_seconds_and_logs_of_version_10_mean_what_they_meant() {
+    // 200 calls a second are 20 or 21 in a parcel. A loan is filled up when half of it is left.
+    for (version, tokens) in [(10, 4 * 20..=8 * 21), (11, 16 * 20..=32 * 21)] {
+        virtually(|| async move {
+            let nodes = Nodes::found_with(7, 6, |it| (it.shard_size, it.supports) = (3, version)).await;
+            pause(3_000).await;
+            nodes.node(1).put(vec![trunk("t", |_| ()), gateway("g", None)]).await.unwrap().unwrap();
+            calls(&nodes, &[4, 5, 6], 0..300).await;
+            let lent = read(&nodes, |state| state.shards().lent(&pbx()));
+            assert!(tokens.contains(&lent), "version {version}: {lent}");
+        });
+    }
+}
+
+#[test]
 fn a_nonce_counts_once_wherever_it_is_shown() {
     virtually(|| async {
         let nodes = sharded(6, Vec::new()).await;
