@@ -113,7 +113,16 @@ impl ClientRequest<'_> {
 
     fn begin<'o>(&self, out: &'o mut Vec<u8>, method: Method<'_>, uri: &str) -> Writer<'o> {
         let mut writer = Writer::request(out, method, uri.as_bytes());
-        writer.header(Name::Via, &[&via(self.context, &self.flow, self.id)]);
+        let via = writer.buffer();
+        via.extend_from_slice(match self.flow.transport {
+            Transport::Udp => b"Via: SIP/2.0/UDP ",
+            Transport::Tcp => b"Via: SIP/2.0/TCP ",
+            Transport::Tls => b"Via: SIP/2.0/TLS ",
+        });
+        push_our_address(via, self.context, self.flow.transport, self.flow.local);
+        via.extend_from_slice(b";branch=");
+        via.extend_from_slice(&route::errand_branch(&self.context.secret, self.id));
+        via.extend_from_slice(b";rport\r\n");
         writer.number(Name::MaxForwards, 70);
         writer
     }
@@ -126,21 +135,6 @@ impl ClientRequest<'_> {
         writer.header(Name::CallId, &[self.call_id().as_bytes()]);
         writer.cseq(self.cseq, method);
     }
-}
-
-/// The Via of the request with this name.
-pub(crate) fn via(context: &Context, flow: &Flow, id: CallId) -> Vec<u8> {
-    let mut via = Vec::with_capacity(96);
-    via.extend_from_slice(match flow.transport {
-        Transport::Udp => b"SIP/2.0/UDP ",
-        Transport::Tcp => b"SIP/2.0/TCP ",
-        Transport::Tls => b"SIP/2.0/TLS ",
-    });
-    push_our_address(&mut via, context, flow.transport, flow.local);
-    via.extend_from_slice(b";branch=");
-    via.extend_from_slice(&route::errand_branch(&context.secret, id));
-    via.extend_from_slice(b";rport");
-    via
 }
 
 /// Our Contact at a home for an account: whose name it is, so that a call to it says for which account it is.
@@ -299,7 +293,7 @@ fn push_our_address(out: &mut Vec<u8>, context: &Context, transport: Transport, 
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use std::sync::Arc;
 
     use sip::Framing;
@@ -308,7 +302,7 @@ pub(crate) mod tests {
     use crate::context::Secret;
     use crate::id::{Epoch, HomeId};
 
-    pub(crate) fn context() -> Context {
+    fn context() -> Context {
         Context {
             home: HomeId(1),
             epoch: Epoch(1),

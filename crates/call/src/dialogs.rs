@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dialog::{Dialog, InviteSent, LocalCseq, RefreshBy, Reject};
+use dialog::{CSEQ_BLOCK, Dialog, InviteSent, LocalCseq, RefreshBy, Reject};
 use machine::Instant;
 use machine::museum::planted;
 use sip::{Message, Method, Name, OwnedMessage, Uri, Writer};
@@ -30,7 +30,6 @@ use crate::reject::Answer;
 use crate::route;
 use crate::security::Said;
 use crate::sides::Sides;
-use crate::stray_answer::{UNKNOWN, invite_answered};
 
 /// A request of ours that can't be sent yet.
 #[derive(Debug)]
@@ -645,9 +644,28 @@ impl Dialogs {
         media: &Media,
         late: Late<'_>,
     ) {
-        if let Some(sent) = invite_answered(late.response, !media.asks_offer) {
-            self.dismiss(now, identity, queue, media, &sent, late);
-        }
+        let response = late.response;
+        let text = |bytes| std::str::from_utf8(bytes).ok();
+        let local = response.get(Name::From).and_then(text).and_then(|from| from.rsplit_once(";tag="));
+        let remote = response.get(Name::To).and_then(text).and_then(|to| to.rsplit_once(";tag="));
+        let call_id = response.call_id().ok().and_then(text);
+        let (Some((local, local_tag)), Some((remote, _)), Some(call_id)) = (local, remote, call_id) else {
+            return;
+        };
+        let Ok((cseq, _)) = response.cseq() else { return };
+        let sent = InviteSent {
+            call_id,
+            local_tag,
+            local,
+            remote,
+            request_uri: remote.trim_matches(['<', '>']),
+            cseq,
+            numbers: LocalCseq::starting_at(cseq + 1),
+            secure: false,
+            offered: !media.asks_offer,
+            session: None,
+        };
+        self.dismiss(now, identity, queue, media, &sent, late);
     }
 
     /// ACK and BYE for a 2xx that lost (RFC 3261 §13.2.2.4).
@@ -666,8 +684,8 @@ impl Dialogs {
         }
         let flow = identity.flow_here(flow).unwrap_or(flow);
         // What was asked while it rang had numbers, too; a predecessor's are not known.
-        let last = if media.resumed { sent.cseq.saturating_add(UNKNOWN) } else { self.spent.max(sent.cseq) };
-        let sent = &InviteSent { numbers: LocalCseq::starting_at(last.saturating_add(1)), ..*sent };
+        let last = if media.resumed { sent.cseq + UNKNOWN } else { self.spent.max(sent.cseq) };
+        let sent = &InviteSent { numbers: LocalCseq::starting_at(last + 1), ..*sent };
         let Ok(mut lost) = Dialog::from_response(sent, response, dialog::Settings::default()) else { return };
         let offer = description(response).filter(|_| !sent.offered);
         let answer = offer.and_then(|offer| media.refuse_all(identity, offer)).unwrap_or_default();
@@ -728,6 +746,9 @@ pub(crate) struct Late<'a> {
     pub response: &'a Message<'a>,
     pub flow: Flow,
 }
+
+/// More numbers than any early dialog has used.
+const UNKNOWN: u32 = 16 * CSEQ_BLOCK;
 
 /// The reason of a call that a side ended.
 pub(crate) const BYE: &str = "BYE";

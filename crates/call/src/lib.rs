@@ -53,7 +53,6 @@ mod setup;
 mod shown;
 mod sides;
 mod signature;
-pub mod stray_answer;
 mod verification;
 
 pub use admission::{called_number, called_user};

@@ -16,8 +16,6 @@ use crate::site::Site;
 use crate::switch::Incoming;
 use crate::transport_layer::TransportLayer;
 
-const REPEATED_MAX: usize = 10_000;
-
 /// The requests under way.
 pub(crate) struct ClientRequests {
     site: Arc<Site>,
@@ -42,23 +40,8 @@ impl ClientRequests {
 
     /// Sends a request and waits for its final answer; nothing for silence.
     pub(crate) async fn ask(&self, id: CallId, flow: Flow, request: Bytes) -> Option<OwnedMessage> {
-        self.converse(id, flow, request, self.expect(id)).await
-    }
-
-    /// Answers to a request of this name come here from now on.
-    fn expect(&self, id: CallId) -> UnboundedReceiver<Heard> {
-        let (tell, told) = unbounded_channel();
+        let (tell, mut told) = unbounded_channel();
         lock(&self.waiting).insert(id, tell);
-        told
-    }
-
-    async fn converse(
-        &self,
-        id: CallId,
-        flow: Flow,
-        request: Bytes,
-        mut told: UnboundedReceiver<Heard>,
-    ) -> Option<OwnedMessage> {
         let _open = Open { requests: self, id };
         let reliable = flow.transport != Transport::Udp;
         let mut client = NonInviteClient::start(self.site.now(), self.site.config.times, reliable, request);
@@ -86,25 +69,10 @@ impl ClientRequests {
         }
     }
 
-    /// Sends a request whose answer nobody waits for, unless it is under way. Where very many are, it is not repeated.
-    pub(crate) fn say(self: &Arc<Self>, id: CallId, flow: Flow, request: Bytes) {
-        let (is_under_way, count) = {
-            let waiting = lock(&self.waiting);
-            (waiting.contains_key(&id), waiting.len())
-        };
-        if count >= REPEATED_MAX {
-            self.transport.send(flow, request);
-        } else if !is_under_way {
-            // Under way before its task runs: the next datagram of the batch may ask for the same.
-            let (requests, told) = (self.clone(), self.expect(id));
-            self.site.spawn("request", async move { drop(requests.converse(id, flow, request, told).await) });
-        }
-    }
-
     async fn heard(&self, told: &mut UnboundedReceiver<Heard>, due: machine::Instant) -> Option<Heard> {
         tokio::select! {
             biased;
-            heard = told.recv() => heard.or(Some(Heard::Unreachable)),
+            heard = told.recv() => heard,
             () = self.site.world.spawn.sleep_until(due) => None,
         }
     }

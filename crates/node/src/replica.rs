@@ -193,14 +193,6 @@ impl Replica {
         holder.filter(|holder| *holder != self.cluster.node())
     }
 
-    /// Whether a call that another process began at a home is over.
-    pub(crate) fn has_ended_elsewhere(&self, call: CallId, home: HomeId) -> bool {
-        call.incarnation() != self.cluster.booted().incarnation
-            && self
-                .cluster
-                .read(|state| state.live_call(call).is_none() && state.shards().claimed_at(home).is_none())
-    }
-
     /// Whether a call of a home that this node holds, or nobody, is still on its way from a shard.
     pub(crate) fn is_on_its_way(&self, call: CallId) -> bool {
         self.cluster

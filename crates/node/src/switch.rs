@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
-use call::stray_answer::Dismissal;
 use call::{CallId, Context, Flow, Input, NodeId, route};
 use machine::museum::planted;
 use sip::verdict::{self, Rules, Verdict};
@@ -157,25 +156,7 @@ impl Switch {
                 Standing::Known
             }
             None if call.is_some_and(|call| self.forwarding.pass_on(call, incoming)) => Standing::Known,
-            None => {
-                let standing = self.responder.replay(incoming);
-                if standing == Standing::Stranger
-                    && call.is_some_and(|call| self.site.cluster.has_ended_elsewhere(call, incoming.home.id))
-                {
-                    self.dismiss(incoming);
-                }
-                standing
-            }
-        }
-    }
-
-    /// A callee answers a call that is over. Nothing proves that the INVITE was ours, so only a known source is spoken to.
-    fn dismiss(&self, incoming: &Incoming<'_>) {
-        let Incoming { message, flow, context, .. } = incoming;
-        let dismissal = Dismissal::of(context, flow, message).filter(|_| self.is_heard(incoming));
-        if let Some(Dismissal { flow, ack, bye, id }) = dismissal {
-            self.transport.send(flow, ack);
-            self.requests.say(id, flow, bye);
+            None => self.responder.replay(incoming),
         }
     }
 

@@ -101,29 +101,3 @@ async fn a_stranger_is_listed_with_what_it_wanted_and_what_to_do() {
     assert!(refusal.advice.contains("add it to `access.networks`"), "{}", refusal.advice);
     assert!(stranger.is_silent());
 }
-
-/// RFC 3261 §13.2.2.4.
-#[tokio::test]
-async fn a_callee_that_answers_a_call_which_ended_with_a_predecessor_gets_ack_and_bye() {
-    let bench = Bench::start().await;
-    let invite = format!(
-        "INVITE sip:b@example.net SIP/2.0\r\nVia: SIP/2.0/UDP {};branch=z9hG4bKb00007700000000070123456789abcdef\r\n\
-         From: <sip:a@example.org>;tag=0000770000000007e0123456789abcdef\r\nTo: <sip:b@example.net>\r\n\
-         Call-ID: late\r\nCSeq: 1 INVITE\r\n\r\n",
-        bench.sip
-    );
-    let stranger = Peer::bind("127.0.0.4:0".parse().expect("literal")).await;
-    stranger.answer(bench.sip, &invite, "200 OK", "").await;
-    // The node reads both copies before it does anything else: each gets an ACK, and both one BYE.
-    for _ in 0..2 {
-        bench.callee.answer(bench.sip, &invite, "200 OK", "").await;
-    }
-    for _ in 0..2 {
-        assert_eq!(header(&bench.callee.expect("ACK sip:callee@").await, "CSeq"), "1 ACK");
-    }
-    let bye = bench.callee.expect("BYE sip:callee@").await;
-    assert_eq!(header(&bye, "To"), "<sip:b@example.net>;tag=callee");
-    assert_eq!(bench.callee.expect("BYE ").await, bye, "it is repeated until it is answered");
-    assert!(bench.callee.is_silent());
-    assert!(stranger.is_silent());
-}
