@@ -129,9 +129,10 @@ impl Site<'_> {
             return self.ask_again("nobody misses it yet");
         }
         let named = self.errand.as_ref().and_then(|errand| errand.wrong);
-        let place = alive.iter().position(|node| Some(node.cluster().node().0) == named);
-        let place = place.unwrap_or_else(|| self.rng.below(alive.len() as u64) as usize);
-        let wrong = alive.swap_remove(place).cluster().node();
+        // He gives the same order again, though its node has died meanwhile: it may be half done.
+        let drawn = || alive[self.rng.below(alive.len() as u64) as usize].cluster().node();
+        let wrong = named.map_or_else(drawn, call::NodeId);
+        alive.retain(|node| node.cluster().node() != wrong);
         let asked = alive.swap_remove(self.rng.below(alive.len() as u64) as usize);
         // He insists as long as he is not told why not.
         let is_forced = (self.plan.seed + dead).is_multiple_of(2);
