@@ -48,6 +48,7 @@ fn seeds_that_have_found_something_of_shards_find_it_no_more() {
         "148", // A call came from a shard that had lacked a majority, and rang beside the repetition of its INVITE.
         "213", // The same.
         "1151", // A home that waited to cancel a callee was left at once, because another home moved.
+        "401", // A successor dialled before its home's address had come, and never heard that a peer had left.
     ];
     for seed in seeds {
         let (said, good) = sim(&["run", "--digest", "--nodes", "9", "--seed", seed]);

@@ -1,22 +1,41 @@
 //! What may not be said yet over streams. Nobody repeats it there (RFC 3261 §17.1.1.2, §17.2.1), so it waits for the next
-//! lease, for as long as a silent node counts as alive.
+//! lease, for as long as a silent node counts as alive. It waits as well for an address that is on its way to this machine:
+//! no connection can be made from there before.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
 use call::Flow;
 
-/// So many messages wait; with the next, all are forgotten.
-const WAITING_MAX: usize = 1024;
+/// So many messages wait; with the next, all are forgotten. Each leg of a home that is taken over may have one.
+const WAITING_MAX: usize = 32_768;
 
 /// Messages in the order in which they should have gone.
 #[derive(Debug, Default)]
 pub(crate) struct HeldSends {
     waiting: Vec<(Flow, Bytes)>,
     looks: u32,
+    /// Addresses that this machine does not have yet.
+    awaited: BTreeSet<SocketAddr>,
 }
 
 impl HeldSends {
+    /// An address is on its way.
+    pub(crate) fn expect(&mut self, local: SocketAddr) {
+        self.awaited.insert(local);
+    }
+
+    /// Whether it still is.
+    pub(crate) fn awaits(&self, local: SocketAddr) -> bool {
+        self.awaited.contains(&local)
+    }
+
+    /// It has come.
+    pub(crate) fn open(&mut self, local: SocketAddr) {
+        self.awaited.remove(&local);
+    }
+
     /// One more.
     pub(crate) fn hold(&mut self, flow: Flow, bytes: Bytes) {
         if self.waiting.len() >= WAITING_MAX {
@@ -30,8 +49,9 @@ impl HeldSends {
         if self.waiting.is_empty() {
             return Vec::new();
         }
-        let (free, waiting) =
-            std::mem::take(&mut self.waiting).into_iter().partition(|(flow, _)| may_speak(flow.local));
+        let is_free =
+            |(flow, _): &(Flow, Bytes)| !self.awaited.contains(&flow.local) && may_speak(flow.local);
+        let (free, waiting) = std::mem::take(&mut self.waiting).into_iter().partition(is_free);
         self.waiting = waiting;
         free
     }
@@ -40,13 +60,15 @@ impl HeldSends {
     pub(crate) fn look(&mut self, looks_max: u32) {
         self.looks = if self.waiting.is_empty() { 0 } else { self.looks + 1 };
         if self.looks > looks_max {
-            *self = HeldSends::default();
+            self.waiting.retain(|(flow, _)| self.awaited.contains(&flow.local));
+            self.looks = 0;
         }
     }
 
     /// The home at this address is another's: what was to be said from there is its affair.
     pub(crate) fn forget(&mut self, local: SocketAddr) {
         self.waiting.retain(|(flow, _)| flow.local != local);
+        self.awaited.remove(&local);
     }
 }
 
@@ -73,6 +95,16 @@ mod tests {
 
     const HERE: &str = "192.0.2.1:5060";
     const THERE: &str = "192.0.2.2:5060";
+
+    #[test]
+    fn what_is_said_from_an_address_waits_until_it_has_come_however_long_that_takes() {
+        let mut sends = held(&[(HERE, "a"), (THERE, "b"), (HERE, "c")]);
+        sends.expect(flow(HERE).local);
+        assert_eq!(words(sends.take(|_| true)), ["b"]);
+        (0..100).for_each(|_| sends.look(25));
+        sends.open(flow(HERE).local);
+        assert_eq!(words(sends.take(|_| true)), ["a", "c"]);
+    }
 
     #[test]
     fn what_waited_is_said_in_its_order_and_once() {
@@ -103,7 +135,7 @@ mod tests {
     #[test]
     fn no_more_wait_than_there_is_room_for() {
         let mut sends = HeldSends::default();
-        (0..1025).for_each(|_| sends.hold(flow(HERE), Bytes::from_static(b"one")));
+        (0..32_769).for_each(|_| sends.hold(flow(HERE), Bytes::from_static(b"one")));
         assert_eq!(sends.take(|_| true).len(), 1);
     }
 }

@@ -31,8 +31,10 @@ pub(crate) struct TransportLayer {
     homes: Arc<Homes>,
     lease: Arc<Lease>,
     forwarding: Arc<Forwarding>,
-    /// What waits for a lease to go over streams.
+    /// What waits for a lease, or for its address, to go over streams.
     held: Mutex<HeldSends>,
+    /// Whether a home's address comes to this machine only after its calls.
+    brings_addresses: bool,
 }
 
 impl TransportLayer {
@@ -61,6 +63,7 @@ impl TransportLayer {
             lease,
             forwarding,
             held: Mutex::default(),
+            brings_addresses: site.world.addresses.is_some(),
         }
     }
 
@@ -68,7 +71,9 @@ impl TransportLayer {
     pub(crate) fn send(&self, flow: Flow, bytes: Bytes) {
         match flow.transport {
             Transport::Udp => self.send_datagram(&self.outbox, flow, bytes),
-            Transport::Tcp | Transport::Tls if !self.lease.may_speak_from(flow.local) => {
+            Transport::Tcp | Transport::Tls
+                if !self.lease.may_speak_from(flow.local) || lock(&self.held).awaits(flow.local) =>
+            {
                 lock(&self.held).hold(flow, bytes);
             }
             Transport::Tcp | Transport::Tls if self.homes.at(flow.local).is_none() => {
@@ -132,6 +137,9 @@ impl TransportLayer {
         for outbox in self.outboxes() {
             sockets.datagrams.iter().for_each(|socket| outbox.add(socket.clone()));
         }
+        if self.brings_addresses {
+            sockets.addresses.iter().for_each(|(_, at)| lock(&self.held).expect(*at));
+        }
     }
 
     /// A home's addresses are this machine's: what is queued there leaves.
@@ -139,6 +147,8 @@ impl TransportLayer {
         for outbox in self.outboxes() {
             sockets.addresses.iter().for_each(|(_, at)| outbox.open(*at));
         }
+        sockets.addresses.iter().for_each(|(_, at)| lock(&self.held).open(*at));
+        self.send_held();
     }
 
     /// Nothing leaves from a home any more; its connections are closed.
