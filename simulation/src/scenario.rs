@@ -241,7 +241,9 @@ async fn play(plan: &Plan, lines: bool) -> Run {
 /// Applies the longest log once more: the log alone must make the state. Gives the branches that were taken.
 fn once_more(members: &Members, oracle: &Oracle, at: Instant) -> Vec<(String, u64)> {
     let alive = members.alive();
-    let Some(node) = alive.iter().max_by_key(|node| node.cluster().applied()) else {
+    // A node without a vote applies entries before it writes them.
+    let written = alive.iter().filter(|node| node.cluster().durable() > node.cluster().applied());
+    let Some(node) = written.max_by_key(|node| node.cluster().applied()) else {
         return Vec::new();
     };
     let (id, applied) = (node.cluster().node(), node.cluster().applied());
