@@ -67,16 +67,8 @@ impl Arguments {
         };
         let mut words = words.iter();
         while let Some(word) = words.next() {
-            if word == "--digest" {
-                read.digest = true;
-                continue;
-            }
-            if word == "--busy" {
-                read.cut.busy = true;
-                continue;
-            }
-            if word == "--anew" {
-                read.anew = true;
+            if let Some(flag) = read.flag(word) {
+                *flag = true;
                 continue;
             }
             if !word.starts_with("--") {
@@ -117,6 +109,16 @@ impl Arguments {
             }
         }
         Some(read)
+    }
+
+    /// What a word without a value switches on.
+    fn flag(&mut self, word: &str) -> Option<&mut bool> {
+        match word {
+            "--digest" => Some(&mut self.digest),
+            "--busy" => Some(&mut self.cut.busy),
+            "--anew" => Some(&mut self.anew),
+            _ => None,
+        }
     }
 }
 
