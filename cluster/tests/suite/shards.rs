@@ -237,7 +237,14 @@ fn calls_of_shards_come_back_from_snapshots_after_a_power_cut() {
         let mut nodes = sharded(6, Vec::new()).await;
         // So much happens without the third that only a snapshot can bring it up to date.
         nodes.kill(3);
-        calls(&nodes, &[1, 2], 0..1_300).await;
+        // An urgent end has an entry of its own, where other commands share those of a beat.
+        let short = async |number: u64| {
+            pause(number * 3).await;
+            call(&nodes, 1 + number % 2, 2_000 + number, |_| ()).await;
+            pause(number * 7 % 20).await;
+            ask(&nodes, 1 + number % 2, 2_000 + number, end(487, 0)).await;
+        };
+        join(calls(&nodes, &[1, 2], 0..1_300), join_all((0..2_400).map(short))).await;
         let before = nodes.net.sent(Purpose::Snapshot);
         nodes.start(3).await;
         pause(1_000).await;
