@@ -184,7 +184,8 @@ impl HomeKeeper {
             return Ok(());
         }
         let mut result = Ok(());
-        for (held, floating) in held.iter().filter(|(held, _)| self.homes.get(held.home).is_none()) {
+        let is_missing = |held: &Held| self.homes.get(held.home).is_none() && self.still_holds(held);
+        for (held, floating) in held.iter().filter(|(held, _)| is_missing(held)) {
             if self.site.cluster.cluster().shards().awaits(held.home) {
                 self.moves.awaits.store(true, Ordering::Relaxed);
                 continue;
@@ -197,6 +198,13 @@ impl HomeKeeper {
             result = entered.and(result);
         }
         result
+    }
+
+    /// Whether a home is this node's yet. Taking one in takes its time, and it may be given away meanwhile.
+    fn still_holds(&self, held: &Held) -> bool {
+        let node = self.site.cluster.node();
+        *lock(&self.moves.yielding) != Some(held.home)
+            && self.site.cluster.read(|state| state.holds(node, held.home, held.epoch))
     }
 
     /// Takes a home in: its calls are rebuilt from what a quorum holds of them, its address is brought here, then
@@ -239,6 +247,14 @@ impl HomeKeeper {
         self.transport.bind(&sockets);
         self.homes.insert(home.clone());
         self.rebuild_calls(&home).await;
+        if self.site.world.addresses.is_some() {
+            // Rebuilt calls bind their media ports before packets for them are drawn here.
+            self.calls.settle().await;
+        }
+        if self.homes.get(home.id).is_none() || !self.still_holds(held) {
+            self.leave(home.id).await;
+            return Ok(());
+        }
         if let Err(error) = self.bring(config.media).await {
             self.leave(home.id).await;
             return Err(StartError::Address { at: config.media, error });
@@ -251,8 +267,6 @@ impl HomeKeeper {
     /// Brings a home's address to this machine, if it floats.
     async fn bring(&self, address: IpAddr) -> io::Result<()> {
         let Some(addresses) = &self.site.world.addresses else { return Ok(()) };
-        // Rebuilt calls bind their media ports before packets for them are drawn here.
-        self.calls.settle().await;
         addresses.renew(self.site.cluster.cluster().speaks_until());
         addresses.add(address).await
     }
