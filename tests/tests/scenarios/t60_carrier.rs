@@ -82,7 +82,11 @@ fn assert_calls_both_ways(trio: &Trio, carrier: &Carrier) {
         calls(FAR_NUMBER, 2, node, DESK, FAR),
     ];
     for args in all {
-        let report = run(&args).expect("the calls can be made");
+        // A process that another test is just starting has the sockets of the last calls until its `exec`.
+        let is_taken = |error: &peer::load::LoadError| matches!(error, peer::load::LoadError::Socket(it) if it.kind() == std::io::ErrorKind::AddrInUse);
+        let ran =
+            wait::for_some(PATIENCE, || Some(run(&args)).filter(|it| !it.as_ref().is_err_and(is_taken)));
+        let report = ran.expect("the addresses are free").expect("the calls can be made");
         assert_eq!(report.completed, args.calls, "{}: {:?}\n{}", args.to, report.failed, carrier.tail());
     }
 }
