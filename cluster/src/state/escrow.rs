@@ -20,40 +20,58 @@ pub(super) struct Escrow<'a> {
     pub(super) deltas: &'a mut Vec<Delta>,
 }
 
+/// Why a loan is filled up.
+#[derive(Clone, Copy)]
+pub(super) enum Need {
+    /// So many tokens of it were spent just now.
+    Spent(u32),
+    /// A call did without it.
+    More,
+}
+
 impl Escrow<'_> {
-    /// The main group has let in a call of a node: its shard gets what the next ones of that kind need.
+    /// The main group has let in a call of a node: its shard gets what the next ones of that kind need. Each such call
+    /// adds to the loan: news come in small parcels while calls go to the main group, and would keep the loan too small.
     pub(super) fn lend_for(&mut self, node: NodeId, admit: &Admit) {
         let Some(shard) = self.state.shards.used_by(node) else { return };
         let billed = billed(self.state, admit);
         for scope in first_tokens(admit).keys() {
             let price = billed.as_ref().filter(|(of, _)| of == scope).and_then(|(_, price)| *price);
-            self.lend(shard, scope, 1, price.unwrap_or_default());
+            let need = if self.state.apply_version >= GROWS_SINCE { Need::More } else { Need::Spent(1) };
+            self.lend(shard, scope, need, price.unwrap_or_default());
         }
     }
 
-    /// Fills a loan up, of which so many tokens were needed just now. Half of all room stays with the main group.
-    pub(super) fn lend(&mut self, id: ShardId, scope: &Scope, needed: u32, price: Money) {
+    /// Fills a loan up. Half of all room stays with the main group.
+    pub(super) fn lend(&mut self, id: ShardId, scope: &Scope, need: Need, price: Money) {
         let (now, state) = (self.state.time, &mut *self.state);
         let parts = state.shards.all.len() as u64 * 2;
         let ahead = if state.apply_version >= AHEAD_SINCE { AHEAD } else { AHEAD_BEFORE };
         let unlent = room(state, scope).saturating_sub(state.shards.lent(scope));
         let free = trunk_of(scope).and_then(|it| state.balances.free_for(it, &state.resources));
         let Some(shard) = state.shards.all.get_mut(&id).filter(|it| !it.is_closing) else { return };
-        let (has, paid) = match shard.loans.get_mut(scope) {
+        let (has, paid, is_in_use) = match shard.loans.get_mut(scope) {
             Some(loan) if loan.recalled_at.is_some() => return,
             Some(loan) => {
-                loan.used_at = now;
-                (u64::from(loan.tokens), loan.price)
+                if matches!(need, Need::Spent(_)) {
+                    loan.used_at = now;
+                }
+                (u64::from(loan.tokens), loan.price, now.since(loan.used_at) < PATIENCE)
             }
-            None => (0, Money(0)),
+            None => (0, Money(0), false),
         };
         let price = Money(price.0.max(paid.0));
         let afforded =
             free.and_then(|free| (free.0.saturating_add(has * paid.0) / parts).checked_div(price.0));
-        let wanted =
-            u64::from(needed.saturating_mul(ahead).max(BLOCK_MIN)).min((u64::from(unlent) + has) / parts);
+        // How large it should be, and how large at least to be worth a letter.
+        let (wanted, worth) = match need {
+            Need::Spent(tokens) => (u64::from(tokens.saturating_mul(ahead)), has * 2),
+            Need::More if is_in_use => (has + MORE, has + has.min(MORE)),
+            Need::More => (0, has * 2),
+        };
+        let wanted = wanted.max(BLOCK_MIN).min((u64::from(unlent) + has) / parts);
         let block = wanted.max(has).min(afforded.unwrap_or(u64::MAX));
-        if block == 0 || block < has || (block < has * 2 && price == paid) {
+        if block == 0 || block < has || (block < worth && price == paid) {
             return;
         }
         let loan = shard.loans.entry(scope.clone()).or_insert_with(|| {
@@ -237,9 +255,12 @@ const AHEAD: u32 = 32;
 /// The first version of commands in which that is so, and what earlier ones lend.
 const AHEAD_SINCE: u32 = 11;
 const AHEAD_BEFORE: u32 = 8;
-/// And has so many tokens at least, where there is room.
-const BLOCK_MIN: u32 = 32;
-/// After so long without a call a loan is recalled.
+/// What each call that the main group lets in adds to a loan, unless its shard has fallen silent; and since which version.
+const MORE: u64 = 4;
+const GROWS_SINCE: u32 = 12;
+/// A loan has so many tokens at least, where there is room.
+const BLOCK_MIN: u64 = 32;
+/// After so long without a call of its shard a loan is recalled.
 const LEASE: Duration = Duration::from_secs(20);
 /// For so long calls wait for what was recalled. After that it counts as used, until the shard answers.
 const PATIENCE: Duration = Duration::from_secs(1);

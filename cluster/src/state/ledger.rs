@@ -8,7 +8,7 @@ use call::{CallId, CallRecord, Cdr, End, HangupBy, NodeId, Phase};
 use machine::museum::planted;
 use trunk::{Money, Rated, Scope};
 
-use super::escrow::Escrow;
+use super::escrow::{Escrow, Need};
 use super::shards::{Shard, Wish};
 use super::{Delta, LiveCall, State, digest};
 use crate::command::Batch;
@@ -105,7 +105,9 @@ impl Ledger<'_> {
                 }
             }
         }
-        spent.iter().for_each(|(scope, tokens)| self.escrow().lend(id, scope, *tokens, Money(0)));
+        spent
+            .iter()
+            .for_each(|(scope, tokens)| self.escrow().lend(id, scope, Need::Spent(*tokens), Money(0)));
         if has_orphans {
             self.state.settle(self.deltas);
         }

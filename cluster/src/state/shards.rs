@@ -67,7 +67,7 @@ pub(crate) struct Loan {
     pub(crate) price: Money,
     /// Under which name that is: no life has the number 0.
     pub(super) account: CallId,
-    /// When a call last needed it.
+    /// When it was made, or a call was last heard to have used it.
     pub(crate) used_at: ClusterTime,
     pub(crate) recalled_at: Option<ClusterTime>,
 }
