@@ -255,6 +255,13 @@ impl Shards {
         backlog
     }
 
+    /// For how long a shard has not answered that a call waits for.
+    pub fn longest_wait(&self) -> Duration {
+        let router = lock(&self.router);
+        let awaited = router.members.values().filter(|it| router.waits_for(it.id));
+        awaited.map(|it| it.outbox.proposer.backlog().oldest).max().unwrap_or_default()
+    }
+
     /// Waits until everything that was proposed before is applied. False if this process was fenced off.
     pub async fn barrier(&self) -> bool {
         let mut before: BTreeSet<_> = lock(&self.router).busy().collect();

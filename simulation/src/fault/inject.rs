@@ -43,8 +43,8 @@ pub struct Site<'a> {
     pub(super) older: BTreeSet<u64>,
     /// Copies of nodes' disks, by the faults for which they were made.
     pub(super) copies: BTreeMap<usize, (u64, MemDisk)>,
-    /// Kills that wait for a write of a log.
-    armed: Vec<(usize, u64)>,
+    /// Kills that wait until the first of their nodes writes its log.
+    pub(super) armed: Vec<(usize, Vec<u64>)>,
     /// What a fault's node had done when it began.
     before: BTreeMap<usize, u64>,
     looks: u64,
@@ -224,12 +224,12 @@ impl<'a> Site<'a> {
     }
 
     fn fire_armed(&mut self) {
-        for (place, node) in std::mem::take(&mut self.armed) {
-            let writes = self.members.disk(node).is_some_and(|disk| disk.waiting(env::Lane::Log) > 0);
-            if !writes {
-                self.armed.push((place, node));
-            } else if self.kill(Kind::CrashAtSync, node) {
-                self.met.entry(place).or_default().push(node);
+        for (place, nodes) in std::mem::take(&mut self.armed) {
+            let disk = nodes.first().and_then(|node| self.members.disk(*node));
+            if disk.is_some_and(|disk| disk.waiting(env::Lane::Log) > 0) {
+                self.met_all(place, self.plan.faults[place].kind, nodes);
+            } else {
+                self.armed.push((place, nodes));
             }
         }
     }
@@ -264,7 +264,7 @@ impl<'a> Site<'a> {
         match fault.kind {
             Kind::TcpReset | Kind::TcpHalfOpen => self.spoil_streams(fault),
             Kind::Crash => self.met_all(place, fault.kind, victims),
-            Kind::CrashAtSync => self.armed.extend(victims.iter().map(|node| (place, *node))),
+            Kind::CrashAtSync => self.armed.push((place, victims)),
             Kind::CrashOfTwo => {
                 let two = self.some(victim, self.plan.nodes as usize / 2 + 1);
                 self.met_all(place, fault.kind, two);

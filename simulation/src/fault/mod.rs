@@ -202,7 +202,11 @@ static CATALOGUE: [(Kind, &str, &str); 58] = [
     (CopyRestored, "copy-restored", "a data directory is put back as it was 1-14 s before"),
     (ClockWrong, "clock-wrong", "civil time of a node is wrong by hours or weeks from then on"),
     (ShardSplit, "shard-split", "links inside a shard, or between it and the others, are cut"),
-    (ShardCrash, "shard-crash", "most nodes of a shard die with its loans; back after 0.2-6 s"),
+    (
+        ShardCrash,
+        "shard-crash",
+        "most of a shard dies with its loans, maybe amid a write; back after 0.2-6 s",
+    ),
     (ShardMoved, "shard-moved", "a shard is closed while it has calls, and another founded"),
     (Cancel, "cancel", "callers give up while it rings, or as it is answered"),
     (LateAnswer, "late-answer", "callees answer a CANCEL by a 200 to the INVITE"),

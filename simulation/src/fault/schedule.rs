@@ -297,7 +297,7 @@ fn amount(kind: Kind, rng: &mut Rng, plan: &Plan) -> i64 {
         // Hours either way, up to four weeks.
         Kind::ClockWrong => (within(2, 1_344) - 672) * 3_600_000,
         Kind::ClockDrift => within(0, 20_000) - 10_000,
-        Kind::ShardSplit | Kind::LimitLowered => within(0, 3),
+        Kind::ShardSplit | Kind::ShardCrash | Kind::LimitLowered => within(0, 3),
         Kind::FsyncError | Kind::ReadError | Kind::GuardDead => within(0, 1),
         Kind::DnsEmpty | Kind::DnsFlip => within(0, plan.callees.len() as u64 - 1),
         _ => 0,

@@ -17,9 +17,16 @@ pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u6
         Some((id, state.shards().get(id)?.replicas.iter().map(|it| it.0).collect::<Vec<_>>()))
     };
     let Some((shard, mut inside)) = newest.and_then(|node| node.cluster().read(of_victim)) else { return };
+    // The first node mostly leads, and the last one lags: a crash may leave either.
+    if fault.kind == Kind::ShardCrash && fault.amount & 2 != 0 {
+        inside.reverse();
+    }
     inside.sort_by_key(|node| *node != victim);
     if fault.kind == Kind::ShardCrash {
         inside.truncate(inside.len() / 2 + 1);
+        if fault.amount & 1 != 0 {
+            return site.armed.push((place, inside));
+        }
         return site.met_all(place, fault.kind, inside);
     }
     site.world.effects.count(fault.kind);

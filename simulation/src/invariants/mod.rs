@@ -18,6 +18,7 @@ mod emergencies;
 mod finals;
 mod flows;
 mod forward;
+mod held_up;
 mod hops;
 mod insides;
 mod interfaces;
@@ -84,6 +85,7 @@ pub use emergencies::HelpIsCalled;
 pub use finals::OneFinal;
 pub use flows::NewFlow;
 pub use forward::OnlyForward;
+pub use held_up::NothingHeldUp;
 pub use hops::RightWay;
 pub use insides::Hidden;
 pub use interfaces::OneInterface;
@@ -345,7 +347,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(MuteMinority::new(homes, detect / 2, effects.clone())),
         Box::new(NothingEarly::new(effects.clone(), plan.variety)),
         Box::new(Sequence::new(effects.clone())),
-        Box::new(OneFinal::new(effects.clone())),
+        Box::new(OneFinal::new(effects.clone(), plan.variety)),
         Box::new(Acknowledged::new(&plan.faults, effects.clone())),
         Box::new(OneOffer::new(effects.clone())),
         Box::new(OneCdrPerCall::default()),
@@ -371,6 +373,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     if plan.shard_size > 0 {
         all.push(Box::new(NothingUnlent::default()));
         all.push(Box::new(EqualShards::new(plan)));
+        all.push(Box::new(NothingHeldUp::new(plan)));
     }
     // The polite are reached wherever they spoke from.
     if !plan.variety.manners.is_empty() {

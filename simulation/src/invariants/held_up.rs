@@ -1,0 +1,96 @@
+//! I-55: a shard that does not answer holds nothing up. Calls go on without it, and what it has decided reaches the main group.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use call::NodeId;
+use cluster::shard::ShardId;
+use machine::Instant;
+use node::NodeHandle;
+
+use super::{Invariant, View};
+use crate::plan::Plan;
+use crate::world::DETECT;
+
+/// I-55.
+#[derive(Debug)]
+pub struct NothingHeldUp {
+    /// Whether nothing but shards goes wrong. Elsewhere the main group may be slow to read.
+    is_main_well: bool,
+    waiting: Lasting<Wait>,
+}
+
+/// What waits on a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Wait {
+    /// A call, for a shard that is stalled.
+    Call(NodeId),
+    /// The news of a shard after so many, for somebody to carry them.
+    News(NodeId, ShardId, u64),
+}
+
+/// Since when things have been seen at every look.
+#[derive(Debug)]
+struct Lasting<T>(BTreeMap<T, Instant>);
+
+impl<T: Copy + Ord> Lasting<T> {
+    /// Takes what is seen now; gives one that has lasted for too long.
+    fn see(&mut self, now: Instant, seen: Vec<T>) -> Option<T> {
+        self.0 = seen.into_iter().map(|it| (it, self.0.get(&it).copied().unwrap_or(now))).collect();
+        self.0.iter().find(|(_, since)| now.since(**since) > PATIENCE).map(|(it, _)| *it)
+    }
+}
+
+impl NothingHeldUp {
+    /// In a run of this plan.
+    pub fn new(plan: &Plan) -> NothingHeldUp {
+        let is_main_well = plan.faults.iter().all(|fault| fault.kind.needs_shards());
+        NothingHeldUp { is_main_well, waiting: Lasting(BTreeMap::new()) }
+    }
+}
+
+impl Invariant for NothingHeldUp {
+    fn clause(&self) -> &'static str {
+        "I-55 a shard that does not answer holds nothing up"
+    }
+
+    fn look(&mut self, view: &View<'_>) -> Option<String> {
+        let mut seen = Vec::new();
+        for node in view.nodes.iter().map(NodeHandle::cluster).filter(|it| view.up.contains(&it.node().0)) {
+            if node.shards().longest_wait() > DETECT {
+                seen.push(Wait::Call(node.node()));
+            }
+            if self.is_main_well && node.may_speak() {
+                node.shards().read(|id, _, copy| {
+                    let read = node.read(|main| Some(main.shards().get(id)?.orders(u64::MAX).read));
+                    let unread = read.filter(|read| !copy.news(*read).letters.is_empty());
+                    seen.extend(unread.map(|read| Wait::News(node.node(), id, read)));
+                });
+            }
+        }
+        Some(match self.waiting.see(view.at, seen)? {
+            Wait::Call(node) => format!("a call of node {node} waits for its shard"),
+            Wait::News(node, shard, _) => {
+                format!("node {node} has news of shard {shard} that nobody carries")
+            }
+        })
+    }
+}
+
+/// An election of the main group, and a snapshot that a shard's upkeep waits for, take less.
+const PATIENCE: Duration = Duration::from_millis(1_500);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn i55_what_is_seen_at_every_look_for_long_is_found_and_a_break_begins_anew() {
+        let at = |ms| Instant::ZERO + Duration::from_millis(ms);
+        let mut lasting = Lasting(BTreeMap::new());
+        assert_eq!(lasting.see(at(0), vec!['a', 'b']), None);
+        assert_eq!(lasting.see(at(800), vec!['b']), None);
+        assert_eq!(lasting.see(at(1_500), vec!['a', 'b']), None);
+        assert_eq!(lasting.see(at(1_501), vec!['a', 'b']), Some('b'));
+    }
+}
