@@ -33,6 +33,8 @@ pub struct NothingEarly {
     admitted: BTreeMap<u32, Instant>,
     /// Calls that some callee has answered or refused: their CANCEL comes too late.
     decided: BTreeSet<u32>,
+    /// The CSeq of each caller's newest INVITE outside a dialog.
+    asked: BTreeMap<u32, u32>,
 }
 
 /// What a node's copy knows of a call.
@@ -118,8 +120,8 @@ impl NothingEarly {
     /// In a world of this sort. Calls whose bytes the network has changed are left alone.
     pub fn new(effects: Arc<Effects>, variety: Variety) -> NothingEarly {
         let (invites, attempts, admitted) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let (newest, decided) = (BTreeMap::new(), BTreeSet::new());
-        NothingEarly { effects, variety, invites, attempts, newest, admitted, decided }
+        let (newest, decided, asked) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
+        NothingEarly { effects, variety, invites, attempts, newest, admitted, decided, asked }
     }
 
     /// What the letter promises, if it does.
@@ -145,13 +147,19 @@ impl NothingEarly {
             }
             (Start::Response(..200), "INVITE") if !to_callee => Some(Promise::Trying),
             (Start::Response(200..300), "INVITE") if !to_callee => Some(Promise::Answer),
-            // A late copy of the INVITE without credentials is asked for them, whatever came of the next.
-            (Start::Response(407), "INVITE") if letter.cseq.0 == 1 => None,
+            // An INVITE without credentials, or with stale ones, is asked for them again, whatever came of the next.
+            (Start::Response(407), "INVITE") if self.is_superseded(letter) => None,
             (Start::Response(300..), "INVITE") if !to_callee => Some(Promise::Refusal),
             (Start::Response(200..300), "BYE") => Some(Promise::Bye),
             (Start::Response(200..300), "CANCEL") if !to_callee => Some(Promise::Cancel),
             _ => None,
         }
+    }
+
+    /// Whether a response is to the first INVITE of a call, or to one that its caller has followed by another.
+    fn is_superseded(&self, letter: &SipText<'_>) -> bool {
+        let newest = letter.number.and_then(|number| self.asked.get(&number));
+        letter.cseq.0 == 1 || newest.is_some_and(|newest| letter.cseq.0 < *newest)
     }
 
     /// Whether a promise may be kept or broken whatever a copy says.
@@ -182,6 +190,9 @@ impl Invariant for NothingEarly {
         // What a callee says to the CANCEL itself decides nothing.
         if node == 0 && letter.is_final_to_invite().is_some_and(|status| status != 487) {
             self.decided.extend(letter.number);
+        }
+        if node == 0 && letter.start == Start::Request("INVITE") && letter.to_tag.is_empty() {
+            self.asked.extend(letter.number.map(|number| (number, letter.cseq.0)));
         }
         if node == 0 || !(to_caller || to_callee) {
             return None;

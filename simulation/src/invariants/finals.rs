@@ -10,11 +10,13 @@ use super::{Invariant, Sent};
 use crate::fault::Effects;
 use crate::plan::{is_callee, is_caller, node_at};
 use crate::sip_text::{SipText, Start};
+use crate::variety::Variety;
 
 /// I-13 on the wire, for callers' INVITEs.
 #[derive(Debug)]
 pub struct OneFinal {
     effects: Arc<Effects>,
+    variety: Variety,
     finals: BTreeMap<(String, u32), (u16, String)>,
     /// The Call-IDs under which each callee was invited, by call; a gateway's target that others send calls to as well is
     /// invited once for each (I-25).
@@ -25,8 +27,14 @@ pub struct OneFinal {
 
 impl OneFinal {
     /// Calls whose bytes the network has changed are left alone.
-    pub fn new(effects: Arc<Effects>) -> OneFinal {
-        OneFinal { effects, finals: BTreeMap::new(), asked: BTreeMap::new(), challenged: BTreeMap::new() }
+    pub fn new(effects: Arc<Effects>, variety: Variety) -> OneFinal {
+        OneFinal {
+            effects,
+            variety,
+            finals: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            challenged: BTreeMap::new(),
+        }
     }
 
     /// `refusable`: who refuses may refuse twice.
@@ -73,7 +81,10 @@ impl Invariant for OneFinal {
             }
             return None;
         }
+        // A node without a majority carries a call for help on, and the others adopt it as far as they know it.
+        let is_carried_twice = self.variety.is_emergency(number) && self.effects.adoption(number).is_some();
         let found = match (letter.is_final_to_invite(), letter.start) {
+            (Some(300..), _) if is_carried_twice => None,
             (Some(status), _) if is_caller(sent.to.ip()) => {
                 let alone = node_at(sent.from.ip()).is_some() && status >= 300;
                 self.answered(&letter, status, alone || self.effects.is_harmed(number))
@@ -102,12 +113,12 @@ mod tests {
 
     #[test]
     fn i13_another_answer_and_a_second_call_are_found() {
-        let mut finals = OneFinal::new(Arc::default());
+        let mut finals = OneFinal::new(Arc::default(), Variety::plain());
         assert_eq!(finals.answered(&letter("a"), 200, false), None);
         assert_eq!(finals.answered(&letter("a"), 200, false), None);
         assert!(finals.answered(&letter("b"), 200, true).is_some(), "another tag");
         assert!(finals.answered(&letter("a"), 487, true).is_some(), "another status");
-        let mut finals = OneFinal::new(Arc::default());
+        let mut finals = OneFinal::new(Arc::default(), Variety::plain());
         assert_eq!(finals.answered(&letter("47e828406197047e"), 503, false), None);
         assert_eq!(finals.answered(&letter("0000030000000002i1"), 200, false), None);
         let callee = IpAddr::from([10, 0, 2, 1]);
