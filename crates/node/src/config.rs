@@ -69,6 +69,8 @@ pub struct NodeConfig {
     pub cluster: Option<ClusterConfig>,
     /// The newest meaning of commands that this process says it knows (`cluster::Config::supports`).
     pub supports: u32,
+    /// How long a file of a log is, where that is not the usual length (`cluster::Config::segment_len`).
+    pub segment_len: Option<u64>,
     /// Says what the node waits for while it starts.
     pub waiting: cluster::Waiting,
 }
@@ -148,6 +150,7 @@ impl NodeConfig {
             floating: Vec::new(),
             cluster: None,
             supports: APPLY_VERSION,
+            segment_len: None,
             waiting: cluster::Waiting::default(),
         }
     }

@@ -57,6 +57,7 @@ impl Replica {
         settings.pace = config.pace;
         settings.region.clone_from(&config.region);
         settings.supports = config.supports;
+        settings.segment_len = config.segment_len.unwrap_or(settings.segment_len);
         settings.waiting = config.waiting.clone();
         settings.floating.clone_from(&config.floating);
         if let Some(cluster) = &config.cluster {
