@@ -3,7 +3,6 @@
 
 use cluster::State;
 use machine::Rng;
-use machine::museum::PLANTS;
 use trunk::{Money, Name, Rate, Resource, Tariff, Tenant};
 
 /// How the callers' tenant pays.
@@ -80,17 +79,13 @@ pub fn is_spent(state: &State) -> bool {
     })
 }
 
-/// Seeds that catch a planted bug keep the worlds in which they do, but for the bugs that need this.
+/// Whether a seed is one that has found something in a world without money and menus, and so keeps that world.
 pub(crate) fn has_found_something(seed: u64) -> bool {
-    let older = PLANTS.iter().filter(|plant| !NEWER.contains(&plant.name));
-    KEPT.contains(&seed) || older.into_iter().any(|plant| plant.seed == seed)
+    KEPT.contains(&seed)
 }
 
-/// Planted bugs that only such worlds catch.
-const NEWER: [&str; 4] = ["money-passed-over", "money-kept-aside", "cost-taken-twice", "menu-begins-anew"];
-/// Seeds that have found something else.
-const KEPT: [u64; 21] =
-    [90, 152, 189, 1493, 207, 672, 288, 454, 840, 931, 950, 1339, 1442, 1151, 1565, 920, 753, 408, 11, 7, 13];
+const KEPT: [u64; 20] =
+    [1, 7, 13, 14, 15, 19, 23, 46, 53, 73, 129, 257, 305, 357, 654, 687, 840, 1442, 1493, 1565];
 /// Keeps what is drawn here apart from what is drawn for the plan and its variety.
 const SALT: u64 = 0x0C0F_FEE5_0000_0050;
 

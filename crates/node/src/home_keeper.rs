@@ -203,8 +203,8 @@ impl HomeKeeper {
     /// Whether a home is this node's yet. Taking one in takes its time, and it may be given away meanwhile.
     fn still_holds(&self, held: &Held) -> bool {
         let node = self.site.cluster.node();
-        *lock(&self.moves.yielding) != Some(held.home)
-            && self.site.cluster.read(|state| state.holds(node, held.home, held.epoch))
+        let is_held = self.site.cluster.read(|state| state.holds(node, held.home, held.epoch));
+        (is_held && *lock(&self.moves.yielding) != Some(held.home)) || planted("yielded-home-entered")
     }
 
     /// Takes a home in: its calls are rebuilt from what a quorum holds of them, its address is brought here, then

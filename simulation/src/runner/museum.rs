@@ -91,7 +91,7 @@ pub fn hunt(arguments: &Arguments) -> ExitCode {
 
 /// What the command line says of the worlds in which a bug is looked for.
 fn world(plant: &Plant) -> String {
-    plant.nodes.map(|nodes| format!(" --nodes {nodes}")).unwrap_or_default()
+    format!(" {}", plant.world).trim_end().to_owned()
 }
 
 fn line(plant: &Plant, hunt: &Hunt) -> String {
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn what_nobody_catches_stands_out() {
-        let plant = Plant { nodes: None, name: "bug", what: "w", lesson: "l", seed: 1 };
+        let plant = Plant { world: "", name: "bug", what: "w", lesson: "l", seed: 1 };
         let hunt = Hunt { caught: None, seeds: 1_000, cpu_s: 421.25 };
         assert_eq!(line(&plant, &hunt), "bug                                -   1000   421.2  NOTHING");
     }

@@ -21,10 +21,10 @@ pub struct Plant {
     pub what: &'static str,
     /// Who ran into it, or which rule it breaks.
     pub lesson: &'static str,
-    /// The seed that was the first to catch it, when it was last counted from 1.
+    /// The seed that caught it last.
     pub seed: u64,
-    /// How many nodes the worlds have in which it is looked for, if not as many as their seeds say.
-    pub nodes: Option<u64>,
+    /// In which worlds it is looked for, as the command line of the simulation says it. Empty: in those of the seeds.
+    pub world: &'static str,
 }
 
 /// Whether bugs can be planted in this build.

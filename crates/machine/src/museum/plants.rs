@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 133] = [
+pub static PLANTS: [Plant; 135] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -49,15 +49,15 @@ pub static PLANTS: [Plant; 133] = [
     ),
     plant("order-of-hashes", "homes of a dead node are given away in the order of a random hash", "I-31", 5),
     plant("time-turned-back", "the cluster's time follows a new leader's clock back", "I-5", 17),
-    plant("sequence-unchecked", "a batch is applied as often as it comes", "OpenSIPS/opensips#2863", 3),
+    plant("sequence-unchecked", "a batch is applied as often as it comes", "OpenSIPS/opensips#2863", 1),
     plant(
         "batch-abandoned",
         "a batch whose leader died is given up, not sent again",
         "kamailio/kamailio#2547",
         12,
     ),
-    plant("copy-admitted", "a copy of an INVITE that was decided is admitted as another call", "I-13", 5),
-    plant("copy-answered", "a copy of an INVITE hears 482 where another call has it", "I-13", 5),
+    plant("copy-admitted", "a copy of an INVITE that was decided is admitted as another call", "I-13", 1),
+    plant("copy-answered", "a copy of an INVITE hears 482 where another call has it", "I-13", 1),
     plant(
         "one-name-for-two-calls",
         "names of calls do not say which life of a node drew them",
@@ -66,7 +66,8 @@ pub static PLANTS: [Plant; 133] = [
     ),
     plant("durable-before-the-sync", "the log says that entries are durable before they are", "I-8", 6),
     plant("vote-forgotten", "a vote is not written down", "I-32", 2),
-    plant("torn-tail-believed", "a torn group of the log passes for a whole one", "crash within a write", 16),
+    plant("torn-tail-believed", "a torn group of the log passes for a whole one", "crash within a write", 2)
+        .within("--only torn-write --busy"),
     plant(
         "leader-restored",
         "a leader that restarts leads on without an election",
@@ -80,7 +81,7 @@ pub static PLANTS: [Plant; 133] = [
         1,
     ),
     plant("slot-leaked-by-cancel", "a cancelled call keeps its slot", "jambonz/sbc-outbound#226", 1),
-    plant("slot-leaked-by-failover", "a target that failed keeps the call's slot", "I-4", 5),
+    plant("slot-leaked-by-failover", "a target that failed keeps the call's slot", "I-4", 4),
     plant(
         "slots-die-with-their-node",
         "calls that change hands count no more",
@@ -88,7 +89,7 @@ pub static PLANTS: [Plant; 133] = [
         3,
     ),
     plant("limit-passed-by-one", "one call more than the limit is admitted", "I-1", 14),
-    plant("limit-reached-too-early", "the last slot is never given", "I-2", 72),
+    plant("limit-reached-too-early", "the last slot is never given", "I-2", 7).within("--busy"),
     plant("lowered-limit-drops-calls", "a limit lowered below its use ends calls", "I-6", 352),
     plant(
         "call-counted-twice",
@@ -102,26 +103,28 @@ pub static PLANTS: [Plant; 133] = [
         "OpenSIPS/opensips#2243",
         2,
     ),
-    plant("cdr-twice", "a call that was diverted has two CDRs", "Metaswitch/sprout#1199", 5),
+    plant("cdr-twice", "a call that was diverted has two CDRs", "Metaswitch/sprout#1199", 4),
     plant("cdr-missing-of-cancelled", "a cancelled call has no CDR", "jambonz/sbc-outbound#203", 1),
     plant(
         "cdr-lost-on-a-full-disk",
         "what a full disk refused of the CDR files is not written later",
         "I-29",
-        5,
-    ),
+        1,
+    )
+    .within("--only disk-full --busy"),
     plant("bill-negative", "a call may end before it was answered, if civil time jumps", "I-30", 15),
     plant("money-passed-over", "a call is let in though its tenant has no money left", "I-50", 128),
     plant("money-kept-aside", "a cancelled call keeps the money that was set aside for it", "I-50", 67),
     plant("cost-taken-twice", "a tenant pays twice for a call", "I-50", 67),
     plant("menu-begins-anew", "a successor reads a menu from its beginning", "I-51", 66),
     plant("cseq-reused", "a successor goes on with its predecessor's CSeqs", "signalwire/freeswitch#1833", 5),
-    plant("tags-swapped", "a successor swaps the tags of the caller's leg", "signalwire/freeswitch#2037", 8),
+    plant("tags-swapped", "a successor swaps the tags of the caller's leg", "signalwire/freeswitch#2037", 1)
+        .within("--only crash"),
     plant(
         "routes-reversed",
         "a successor reverses the route set of the caller's leg",
         "signalwire/freeswitch#2443",
-        21,
+        24,
     ),
     plant(
         "bridge-lost",
@@ -132,7 +135,8 @@ pub static PLANTS: [Plant; 133] = [
     plant("deadlines-while-mute", "a callee's time runs out while nobody can hear it", "I-41", 438),
     plant("left-unasked", "a successor does not ask a peer over TCP whether it is still there", "I-8", 383),
     plant("branch-drawn-anew", "a successor's copy of the INVITE has another branch", "I-41", 2),
-    plant("answer-not-repeated", "a successor does not repeat the 200 that has no ACK", "I-8", 305),
+    plant("answer-not-repeated", "a successor does not repeat the 200 that has no ACK", "I-8", 10)
+        .within("--only crash --busy"),
     plant("ack-not-repeated", "a callee that repeats its 2xx gets no ACK", "I-8", 52),
     plant(
         "cancel-forgotten",
@@ -146,8 +150,9 @@ pub static PLANTS: [Plant; 133] = [
         "sentences-cut-short",
         "a home is given away before what was proposed there is said",
         "livekit/agents#3020",
-        29,
-    ),
+        1,
+    )
+    .within("--only restart --busy"),
     plant(
         "resumed-without-address",
         "a node that is resumed as it gives up its own address lets go of it",
@@ -171,8 +176,9 @@ pub static PLANTS: [Plant; 133] = [
         "refused-call-never-forgotten",
         "a refusal that nobody acknowledges is repeated for ever",
         "OpenSIPS/opensips#3343, timer H",
-        525,
-    ),
+        4,
+    )
+    .within("--only peer-cut --busy"),
     plant("redirect-trusted-by-name", "a trusted name in a 302 is called wherever it leads", "I-25", 10),
     plant(
         "redirect-trusted-by-its-ending",
@@ -182,7 +188,8 @@ pub static PLANTS: [Plant; 133] = [
     ),
     plant("redirect-hops-uncounted", "nobody counts how often a call is sent on", "I-25", 62),
     plant("redirect-loop-unnoticed", "a call is sent on to where it has been", "I-25", 10),
-    plant("redirect-after-ringing", "a redirect is followed though its caller hears ringing", "I-26", 38),
+    plant("redirect-after-ringing", "a redirect is followed though its caller hears ringing", "I-26", 37)
+        .within("--busy"),
     plant("redirect-sheds-its-slots", "a call that is sent on gives its gateway's slot back", "I-25", 10),
     plant("redirect-forgotten", "a successor does not know where a redirect led", "I-25", 21),
     plant("stranger-forwarded-to", "a call that a trunk forwards goes to the stranger itself", "I-25", 10),
@@ -216,8 +223,9 @@ pub static PLANTS: [Plant; 133] = [
         "prack-left-to-the-caller",
         "a callee's reliable 183 gets no PRACK where the caller takes none",
         "RFC 3262 section 4",
-        305,
-    ),
+        10,
+    )
+    .within("--manner early-answer"),
     plant(
         "plain-answer-is-final",
         "a caller that had the answer in a plain 183 gets none with its 200",
@@ -235,8 +243,9 @@ pub static PLANTS: [Plant; 133] = [
         "early-update-unnoticed",
         "what an UPDATE changes while it rings is answered, and forgotten",
         "I-42, RFC 3311",
-        194,
-    ),
+        3,
+    )
+    .within("--manner update"),
     plant(
         "answer-to-the-source-port",
         "whoever does not ask for rport is answered as if it did",
@@ -301,11 +310,12 @@ pub static PLANTS: [Plant; 133] = [
     ),
     plant("followers-sleep-on", "a follower whose leader grants nothing gets no ticks again", "healing", 3),
     plant("votes-in-one-zone", "votes are given without a look at zones", "healing", 105),
-    plant("log-overstated", "a candidate says that its log is longer than any", "I-45", 5),
+    plant("log-overstated", "a candidate says that its log is longer than any", "I-45", 16),
     plant("batch-at-own-time", "each node applies a batch at its own civil time", "I-46", 15),
     plant("newcomer-says-nothing", "a node that waits with an empty disk does not say what for", "I-47", 8),
     plant("used-id-taken-again", "an id is taken again with another disk", "I-48", 8),
-    plant("older-copy-trusted", "a disk that was set back takes part as if it were not", "I-48", 590),
+    plant("older-copy-trusted", "a disk that was set back takes part as if it were not", "I-48", 1)
+        .within("--only copy-restored"),
     plant(
         "needed-node-removed",
         "a living node is removed though the others are too few without it",
@@ -318,6 +328,18 @@ pub static PLANTS: [Plant; 133] = [
         "I-8",
         654,
     ),
+    plant(
+        "dialled-before-the-address",
+        "a successor opens streams from an address that has not come",
+        "I-8",
+        1,
+    ),
+    plant(
+        "yielded-home-entered",
+        "a home that is given away while it is taken in gets its address",
+        "I-7",
+        113,
+    ),
     of_shards("nonce-not-recalled", "the main group uses a nonce that it has lent", "I-54", 1634),
     of_shards("shard-nonce-forgotten", "a shard lets a second call in with the same nonce", "I-54", 1634),
     of_shards("shard-commits-for-the-mute", "a shard ends calls of a node that can't say BYE", "I-10", 969),
@@ -325,45 +347,51 @@ pub static PLANTS: [Plant; 133] = [
     of_shards("token-spent-twice", "a shard keeps the token of a call that it lets in", "I-52", 2),
     of_shards("returned-tokens-kept", "a shard keeps the tokens that it says it has returned", "I-52", 2),
     of_shards("shard-changes-slots", "a shard sends a call on to another gateway by itself", "I-4", 10),
-    of_shards("shard-unfenced", "a shard takes calls of a home's former holder", "I-7", 129),
-    of_shards("lent-room-used", "the main group gives away room that is lent", "I-1", 301),
-    of_shards("lent-room-not-recalled", "calls are refused while room is only lent", "I-2", 301),
+    plant("shard-unfenced", "a shard takes calls of a home's former holder", "I-7", 3)
+        .within("--only isolation --nodes 6 --busy"),
+    plant("lent-room-used", "the main group gives away room that is lent", "I-1", 301)
+        .within("--nodes 9 --busy"),
+    plant("lent-room-not-recalled", "calls are refused while room is only lent", "I-2", 7)
+        .within("--nodes 6 --busy"),
     of_shards("lent-money-kept-aside", "the money of a loan does not come back with it", "I-50", 233),
     of_shards("loans-outlast-limits", "a lower limit recalls nothing", "I-6", 597),
     of_shards("loans-for-ever", "a loan that no call needs stays lent", "healing", 2),
-    of_shards("withdrawal-forgotten", "a call that both groups let in counts twice", "I-3", 34),
+    plant("withdrawal-forgotten", "a call that both groups let in counts twice", "I-3", 1)
+        .within("--only shard-split --busy"),
     of_shards("shard-gone-with-its-calls", "a shard that is closed is gone at once", "I-8", 8),
     of_shards("shard-calls-uncounted", "calls of shards count in no window", "I-1", 2),
-    of_shards("cdr-from-both-groups", "a call that both groups end leaves two records", "I-28", 21),
-    of_shards(
+    plant("cdr-from-both-groups", "a call that both groups end leaves two records", "I-28", 4)
+        .within("--only shard-split --busy"),
+    plant(
         "late-call-rings-too",
         "a call that comes late from a shard rings beside its repetition",
         "I-13",
-        148,
-    ),
+        1,
+    )
+    .within("--only shard-crash --busy"),
     of_shards("shard-in-one-zone", "shards are founded without a look at zones", "healing", 3),
     of_shards("shard-stays-short", "a shard stays open though a node of it is gone", "healing", 2),
-    of_shards("stalled-shard-awaited", "calls wait for a shard that does not answer", "I-8", 357),
-    of_shards(
-        "fetched-before-the-news",
-        "a call goes to the main group before that has heard of it",
-        "I-8",
-        1618,
-    ),
+    plant("stalled-shard-awaited", "calls wait for a shard that does not answer", "I-55", 4)
+        .within("--only shard-split --busy"),
+    plant("fetched-before-the-news", "a call goes to the main group before that has heard of it", "I-8", 1)
+        .within("--only shard-moved --busy"),
     of_shards("shard-keeps-its-leader", "nobody succeeds the leader of a shard", "healing", 4),
-    of_shards(
-        "home-opened-early",
-        "a home is opened before its calls have come from their shard",
-        "I-13",
-        16,
-    ),
-    of_shards("only-the-leader-carries", "mail waits for a shard's leader that is cut off", "I-2", 3),
+    plant("home-opened-early", "a home is opened before its calls have come from their shard", "I-13", 4)
+        .within("--only shard-crash --busy"),
+    plant("only-the-leader-carries", "mail waits for a shard's leader that is gone", "I-55", 3)
+        .within("--only shard-crash --busy"),
 ];
 
 const fn of_shards(name: &'static str, what: &'static str, lesson: &'static str, seed: u64) -> Plant {
-    Plant { nodes: Some(9), ..plant(name, what, lesson, seed) }
+    plant(name, what, lesson, seed).within("--nodes 9")
+}
+
+impl Plant {
+    const fn within(self, world: &'static str) -> Plant {
+        Plant { world, ..self }
+    }
 }
 
 const fn plant(name: &'static str, what: &'static str, lesson: &'static str, seed: u64) -> Plant {
-    Plant { name, what, lesson, seed, nodes: None }
+    Plant { name, what, lesson, seed, world: "" }
 }
