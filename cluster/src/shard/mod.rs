@@ -59,7 +59,7 @@ impl fmt::Display for ShardId {
 
 /// The beat on which the nodes of a shard propose, and on which they are woken anyhow. A round costs the same whatever it
 /// carries, so that shards which each made as many as the main group would make a call dearer with every shard.
-const BEAT: Duration = Duration::from_millis(20);
+const BEAT: Duration = Duration::from_millis(50);
 
 /// The upper twelve bits of a salt are the lower ones of a shard's number.
 const TAG_AT: u32 = 52;
