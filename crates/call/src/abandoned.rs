@@ -14,7 +14,7 @@ use crate::challenge::AccountAt;
 use crate::exchange::Response;
 use crate::identity::Identity;
 use crate::io::Output;
-use crate::live::CallRecord;
+use crate::live::{CallRecord, Phase};
 use crate::queue::Queue;
 use crate::record::{Flow, Side};
 
@@ -212,10 +212,11 @@ pub(crate) struct Left {
 }
 
 impl Left {
-    /// Those of a call's record, by their numbers.
+    /// Those of a call's record, by their numbers. The one that rings is among them: a successor that finds no address for
+    /// its name goes on to the next, and has no transaction for it.
     pub fn of(record: &CallRecord) -> Box<[Left]> {
-        let before = record.attempts.split_last().map_or(&[][..], |(_, before)| before);
-        let left = before.iter().map(|tried| {
+        let answered = usize::from(matches!(record.phase, Phase::Answered { .. }));
+        let left = record.attempts.iter().take(record.attempts.len().saturating_sub(answered)).map(|tried| {
             let target = record.admit.plan.targets.get(usize::from(tried.target));
             let registered = target.and_then(|target| target.registered.as_ref());
             let routes = registered.map_or_else(Vec::new, |registered| registered.route.clone());

@@ -114,6 +114,22 @@ fn fr30_a_takeover_passes_over_the_same_hosts_and_stays_where_it_rings() {
     w.expect(CALLER, "SIP/2.0 200");
 }
 
+/// RFC 3261 §17.1.1.3: a host repeats its refusal until it hears an ACK, also where its name leads nowhere by then.
+#[test]
+fn a_successor_that_finds_no_host_still_acknowledges_the_refusal_of_the_one_that_was_asked() {
+    let mut w = world();
+    located(&mut w, &[CALLEE]);
+    let first = w.expect(CALLEE, "INVITE");
+    w.take_over();
+    located(&mut w, &[]);
+    w.commit_all();
+    w.expect(SECOND, "INVITE");
+    w.receive(CALLEE, &unavailable(&first));
+    let ack = w.expect(CALLEE, "ACK sip:+31301111111@carrier.example.com SIP/2.0");
+    assert_eq!(ack.get("Via"), first.get("Via"));
+    w.expect_silence();
+}
+
 /// RFC 3261 §18.1.1: over 1,300 bytes by TCP, and by UDP where no connection is taken. The twins are small, or sent to a target
 /// that names its transport.
 #[test]
