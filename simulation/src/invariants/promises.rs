@@ -121,8 +121,9 @@ fn of_story(story: &Story, judged: &Judged<'_>) -> Vec<(&'static str, String)> {
             Outcome::Broken(Violation::Credentials(NO_PROOF)) => {
                 (has_given_up(story) || story.callees.len() > 1) && died_amid(story, judged, *at)
             }
-            Outcome::Broken(Violation::UnexpectedResponse { status: 481, method: "INVITE" }) => {
-                is_after_the_other(end, *at, story, judged)
+            Outcome::Broken(Violation::UnexpectedResponse { status, method: "INVITE" }) => {
+                was_pending(*status, end, *at, story)
+                    || *status == 481 && is_after_the_other(end, *at, story, judged)
             }
             Outcome::HungUp | Outcome::TimedOut(_) | Outcome::Broken(_) => false,
         };
@@ -243,12 +244,21 @@ fn is_said_to_a_lost_home(end: &End, judged: &Judged<'_>) -> bool {
     end.answered.is_some_and(|at| (judged.adoption.is_some() && lost(at)) || is_away(at))
 }
 
+/// When the other ends of a call have ended.
+fn others_ended(end: &End, story: &Story) -> impl Iterator<Item = Instant> {
+    let others = story.ends().filter(move |other| !std::ptr::eq(*other, end));
+    others.filter_map(|other| other.ended.as_ref()).map(|(ended, _)| *ended)
+}
+
+/// Whether a re-INVITE hears that the other end has hung up while it was pending (RFC 3261 §15.1.2).
+fn was_pending(status: u16, end: &End, at: Instant, story: &Story) -> bool {
+    status == 487 && others_ended(end, story).any(|ended| ended <= at + CROSSES)
+}
+
 /// Whether a probe crossed the other end's BYE; or it came after that, and the node that owed this end a BYE, for which it
 /// waited for an ACK (RFC 3261 §15), was lost.
 fn is_after_the_other(end: &End, at: Instant, story: &Story, judged: &Judged<'_>) -> bool {
-    let others = story.ends().filter(|other| !std::ptr::eq(*other, end));
-    let mut ended = others.filter_map(|other| other.ended.as_ref()).map(|(ended, _)| *ended);
-    ended.any(|ended| {
+    others_ended(end, story).any(|ended| {
         let crossed = ended.since(at).max(at.since(ended)) < CROSSES;
         // It may have said BYE for as long as one is repeated, to a home that was lost.
         let said = if ended < at { ended } else { end.began.max(ended - GIVE_UP) };
