@@ -433,9 +433,9 @@ fn a_busy_shard_writes_once_a_beat_on_two_disks_and_on_the_third_when_that_is_ne
         let mut made = writes(&nodes);
         made.iter_mut().zip(before).for_each(|(now, before)| now.0 -= before.0);
         made.sort_unstable();
-        // Two seconds have 100 beats and 20 tenths; each node writes the main log about 14 times besides.
+        // Two seconds have 40 beats and 20 tenths; each node writes the main log about 14 times besides.
         let [(seldom, far), (second, one), (most, other)] = made;
-        assert!(seldom <= 45 && second >= 100 && most <= 130, "{made:?}");
+        assert!(seldom <= 42 && second >= 50 && most <= 65, "{made:?}");
 
         nodes.kill(if one == 7 { other } else { one });
         assert_eq!(let_in(&calls(&nodes, &[7, far], 500..700).await), 200);
