@@ -344,7 +344,7 @@ fn tasks(site: &Site<'_>) -> Vec<usize> {
 /// Tasks of homes, links and connections come and go with those: they are the same where nothing went wrong.
 async fn leftovers(site: &mut Site<'_>, before: &[usize]) -> Option<String> {
     let deadline = site.world.clock.now() + LINGER_MAX;
-    let rests = |site: &Site<'_>| site.members.alive().iter().all(|node| node.leftovers() == (0, 0));
+    let rests = |site: &Site<'_>| site.members.alive().iter().all(|node| node.leftovers() == [0; 3]);
     while !rests(site) && site.world.clock.now() < deadline {
         site.pass(site.world.clock.now() + STEP * 10).await;
     }
@@ -353,9 +353,13 @@ async fn leftovers(site: &mut Site<'_>, before: &[usize]) -> Option<String> {
         return Some(format!("the nodes had {before:?} tasks, and have {now:?}"));
     }
     site.members.alive().iter().find_map(|node| {
-        let (timers, pairs) = node.leftovers();
+        let [timers, pairs, sessions] = node.leftovers();
         let id = node.cluster().node();
-        (timers + pairs > 0).then(|| format!("node {id} keeps {timers} deadlines and {pairs} pairs of ports"))
+        (timers + pairs + sessions > 0).then(|| {
+            format!(
+                "node {id} keeps {timers} deadlines, {pairs} pairs of ports and {sessions} media sessions"
+            )
+        })
     })
 }
 

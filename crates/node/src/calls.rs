@@ -317,7 +317,7 @@ impl Calls {
     }
 
     /// Whether a call is still that of this actor: its home may have gone meanwhile, and come back.
-    fn is_with(&self, id: CallId, actor: ActorId) -> bool {
+    pub(crate) fn is_with(&self, id: CallId, actor: ActorId) -> bool {
         self.actor(id).is_some_and(|it| it.get_id() == actor)
     }
 

@@ -258,10 +258,10 @@ impl NodeHandle {
         self.parts.calls.len()
     }
 
-    /// What is left of calls here when there are none: deadlines, and pairs of media ports.
-    pub fn leftovers(&self) -> (usize, usize) {
+    /// What is left of calls here when there are none: deadlines, pairs of media ports, and media sessions.
+    pub fn leftovers(&self) -> [usize; 3] {
         let (free, size) = self.parts.homes.free_ports(self.parts.site.now());
-        (self.parts.calls.timers(), size - free)
+        [self.parts.calls.timers(), size - free, self.parts.calls.common.sessions.len()]
     }
 
     /// An operator ends a call, whichever node carries it; false if none does, or it can't be reached.

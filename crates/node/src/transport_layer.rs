@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use call::{Flow, Heard};
-use machine::museum::planted;
 use sip::{Framing, Message};
 use transport::{Counters, Outbox, Peer, Streams, Witness};
 use trunk::Transport;
@@ -138,7 +137,7 @@ impl TransportLayer {
         for outbox in self.outboxes() {
             sockets.datagrams.iter().for_each(|socket| outbox.add(socket.clone()));
         }
-        if self.brings_addresses && !planted("dialled-before-the-address") {
+        if self.brings_addresses {
             sockets.addresses.iter().for_each(|(_, at)| lock(&self.held).expect(*at));
         }
     }

@@ -329,16 +329,16 @@ pub static PLANTS: [Plant; 135] = [
         654,
     ),
     plant(
-        "dialled-before-the-address",
-        "a successor opens streams from an address that has not come",
-        "I-8",
-        1,
-    ),
-    plant(
         "yielded-home-entered",
         "a home that is given away while it is taken in gets its address",
         "I-7",
         113,
+    ),
+    of_shards(
+        "abandoned-call-begins",
+        "a call that is given up before it first runs binds its ports",
+        "healing",
+        395,
     ),
     of_shards("nonce-not-recalled", "the main group uses a nonce that it has lent", "I-54", 1634),
     of_shards("shard-nonce-forgotten", "a shard lets a second call in with the same nonce", "I-54", 1634),

@@ -183,6 +183,10 @@ impl CallActor {
     fn make(&self, me: &ActorRef<Msg>, state: &mut State) {
         let (now, wall) = self.time(state.since);
         let Some((context, begin)) = state.begin.take() else { return };
+        // It may have been given up before it first ran. Nobody would take back the ports that its machine binds.
+        if !self.calls.is_with(state.id, me.get_id()) && !planted("abandoned-call-begins") {
+            return me.stop(None);
+        }
         let call = match begin {
             Begin::Arrival(arrival) | Begin::Inquiry(arrival, _) => {
                 let party = arrival.party.clone();

@@ -109,6 +109,11 @@ impl MediaSessions {
     pub(crate) fn is_empty(&self) -> bool {
         lock(&self.actors).is_empty()
     }
+
+    /// How many there are.
+    pub(crate) fn len(&self) -> usize {
+        lock(&self.actors).len()
+    }
 }
 
 impl Actor for MediaActor {

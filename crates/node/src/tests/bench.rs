@@ -68,13 +68,18 @@ impl Bench {
 
     /// Applies the usual resources and `more`.
     pub(crate) async fn apply(&self, more: &str) {
+        self.apply_with_media("direct", more).await;
+    }
+
+    /// The same, with this mode of media.
+    pub(crate) async fn apply_with_media(&self, mode: &str, more: &str) {
         let text = format!(
             "[[tenant]]\nname = \"house\"\n\n\
              [[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{callee}\"]\nnetworks = [\"127.0.0.3/32\"]\n\
-             [gateway.media]\nmode = \"direct\"\n\n\
+             [gateway.media]\nmode = \"{mode}\"\n\n\
              [[trunk]]\nname = \"office\"\ntenant = \"house\"\ncaller_ids = [\"+31201234567\"]\n\
              default_caller_id = \"+31201234567\"\n[trunk.access]\nnetworks = [\"127.0.0.2/32\"]\n\
-             auth = [\"address\"]\n[trunk.media]\nmode = \"direct\"\n{more}",
+             auth = [\"address\"]\n[trunk.media]\nmode = \"{mode}\"\n{more}",
             callee = self.callee.at
         );
         let source = Source { path: "test.toml".to_owned(), text };

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use super::Bench;
 use crate::actor::call::Msg;
 use crate::apply_listener::ApplyListener;
+use crate::calls::NewCall;
 
 #[tokio::test]
 async fn a_call_whose_actor_panics_is_rebuilt_and_answers_a_bye() {
@@ -55,6 +56,26 @@ async fn a_call_whose_actor_panics_twice_is_released_with_a_record() {
     let records = bench.node.cluster().cdrs(&CdrFilter::default()).expect("readable");
     assert_eq!(records.len(), 1);
     assert_eq!(records[0]["hangup_by"], "system");
+}
+
+#[tokio::test]
+async fn a_call_that_is_given_up_before_its_actor_has_run_binds_no_ports() {
+    let bench = Bench::beside(None).await;
+    bench.apply_with_media("anchored", "").await;
+    let (call, parts) = (bench.answered("short-lived").await.call, &bench.node.parts);
+    let (thread, sessions) = (parts.calls.of(call).expect("live"), &parts.calls.common.sessions);
+    let record = parts.site.cluster.record(call).expect("committed");
+    let home = parts.homes.get(record.home).expect("held");
+    assert_eq!(sessions.len(), 1);
+    thread.on_its_thread(move |calls| calls.abandon(call));
+    bench.until("its media is gone", || sessions.is_empty()).await;
+
+    thread.on_its_thread(move |calls| {
+        calls.begin(NewCall::recorded(home, record));
+        calls.abandon(call);
+    });
+    parts.calls.settle().await;
+    assert_eq!(sessions.len(), 0);
 }
 
 #[tokio::test]
