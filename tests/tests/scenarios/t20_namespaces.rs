@@ -268,9 +268,10 @@ impl Calls {
 fn stage(detect: Duration) -> Hosts {
     let hosts = Hosts::start(detect);
     let carrier = hosts.net.address("carrier");
+    // The carrier is not asked by OPTIONS: one that came due just then would pass for a word of the takeover.
     let mut toml = format!(
         "[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{carrier}:5080\"]\nnetworks = [\"{carrier}/32\"]\n\
-         concurrent = 100000\n"
+         concurrent = 100000\n[gateway.probe]\ninterval = \"0s\"\n"
     );
     for kind in Kind::ALL {
         let (number, callee) = (kind.number(), kind.callee());
