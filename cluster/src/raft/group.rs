@@ -80,6 +80,8 @@ impl Group {
             // How long a vote is waited for, and how long a leader takes entries after a majority has last answered it.
             election_timeout_min: begin.detect.as_millis() as u64 * 4,
             election_timeout_max: QUIET_LEAD_MS,
+            // An older copy of a disk is known by its main log alone. One that passes is given again what it has forgotten.
+            allow_log_reversion: Some(true),
             ..super::config(begin.detect)
         };
         let first_ticket = begin.chance.next_u64();

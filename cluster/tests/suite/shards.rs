@@ -177,6 +177,29 @@ fn calls_that_find_no_token_make_the_loan_larger_as_long_as_its_shard_is_heard()
 }
 
 #[test]
+fn a_node_whose_shard_log_was_set_back_is_given_it_again() {
+    virtually(|| async {
+        let mut nodes = sharded(6, Vec::new()).await;
+        calls(&nodes, &[4], 0..10).await;
+        let before = nodes.up[&5].0.disk.copy();
+        calls(&nodes, &[4], 10..20).await;
+        nodes.kill(5);
+        for file in before.list().unwrap().iter().filter(|it| it.name.starts_with("shard-")) {
+            nodes.disks[&5].set_file(&file.name, before.file(&file.name));
+        }
+        nodes.start(5).await;
+        calls(&nodes, &[4], 20..30).await;
+        let kept_by = |id| {
+            let mut calls = 0;
+            nodes.node(id).shards().read(|_, _, state| calls += state.calls().len());
+            calls
+        };
+        assert!(kept_by(4) > 10, "calls from before and after the crash: {}", kept_by(4));
+        assert_eq!(kept_by(5), kept_by(4));
+    });
+}
+
+#[test]
 fn a_nonce_counts_once_wherever_it_is_shown() {
     virtually(|| async {
         let nodes = sharded(6, Vec::new()).await;
