@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use call::{Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId};
+use call::{Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Ports};
 use machine::museum::planted;
 
 use super::member::Member;
@@ -72,6 +72,10 @@ impl Router {
     }
 
     fn choose(&self, (home, epoch, _): Key, admit: &Admit) -> Option<ShardId> {
+        // The next holder of the home gives spare ports to new calls before it knows all that a shard has.
+        if admit.ports.iter().flat_map(Ports::pairs).any(|it| it.is_spare()) && !planted("no-ports-spared") {
+            return None;
+        }
         let tokens = first_tokens(admit);
         let member = self.main.replica.read(|state| {
             // A shard is fenced only for the homes that its users lose after it was founded.

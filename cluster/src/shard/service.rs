@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use call::{CallCommand, CallId, CallRecord, Epoch, HomeId, Incarnation, NodeId};
+use call::{CallCommand, CallId, CallRecord, Epoch, HomeId, Incarnation, NodeId, Ports};
 use env::Task;
 use machine::Instant;
 use machine::museum::planted;
@@ -226,7 +226,8 @@ impl Shards {
         self.main.wait_while(|| replica.read(|state| is_recalling(state, replica.time()))).await;
     }
 
-    fn is_used(&self) -> bool {
+    /// Whether this node puts calls into shards.
+    pub fn is_used(&self) -> bool {
         self.main.config.shard_size > 0
     }
 
@@ -296,18 +297,14 @@ impl Shards {
         self.main.wait_while(|| self.awaits(home)).await;
     }
 
-    /// The media ports of a home's calls that are still to come from a shard.
-    pub fn awaited_ports(&self, home: HomeId) -> Vec<u16> {
-        let Some(live) =
-            self.main.replica.read(|state| state.shards().claimed_at(home).map(|_| state.live()))
-        else {
-            return Vec::new();
-        };
+    /// If calls of a home may still come from a shard: the media ports of those that the main group has heard of.
+    pub fn awaited_ports(&self, home: HomeId) -> Option<Vec<Ports>> {
+        let live = self.main.replica.read(|state| state.shards().claimed_at(home).map(|_| state.live()))?;
         let ports = live.iter().filter_map(|call| match call {
-            LiveCall::Outlined(it) if it.home == home => it.ports.as_ref(),
+            LiveCall::Outlined(it) if it.home == home => it.ports.clone(),
             _ => None,
         });
-        ports.flat_map(|it| it.ingress.iter().chain(&it.egress)).copied().collect()
+        Some(ports.collect())
     }
 
     /// The salt of a nonce. The first use of one for a call is lent to this node's shard.

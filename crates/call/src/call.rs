@@ -519,7 +519,7 @@ impl Call {
         call.identity.is_withheld = admit.caller.private;
         match &record.phase {
             Phase::Ringing { cancelled, .. } if call.identity.is_stranded(record) => {
-                call.media.find_ports(&call.identity, ports);
+                call.media.find_ports(&call.identity, record, ports);
                 let _ = call.setup.restore(&call.identity, &mut call.media, record);
                 call.media.pass_versions(record, time);
                 call.restore_stranded(now, wall, record, *cancelled);
@@ -534,7 +534,7 @@ impl Call {
                 call.queue.keep_ringing(now, &call.identity, time.since(record.moments.attempt));
             }
             Phase::Answered { confirm, acked } => {
-                let others = call.media.find_ports(&call.identity, ports);
+                let others = call.media.find_ports(&call.identity, record, ports);
                 let lasted = time.since(record.moments.answered);
                 call.dialogs.restore(now, &mut call.identity, &mut call.media, time, record, confirm);
                 call.media.pass_versions(record, time);

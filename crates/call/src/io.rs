@@ -51,6 +51,11 @@ pub trait TakePorts {
 
     /// These very ports, which a restored call has by its record; false where they are not to be had here.
     fn keep(&mut self, ports: &Ports) -> bool;
+
+    /// Whether ports that seem free may be those of calls that are still to be restored here.
+    fn awaits_calls(&self) -> bool {
+        false
+    }
 }
 
 /// What happened.

@@ -17,7 +17,7 @@ use crate::digits::{Events, conversion, events_heard, has_digits, takes_events, 
 use crate::early_session::EarlySession;
 use crate::identity::Identity;
 use crate::io::{Output, RelayChange, TakePorts};
-use crate::live::CallRecord;
+use crate::live::{CallRecord, Phase};
 use crate::ports::{STREAMS_MAX, ranges};
 use crate::queue::{Queue, Stage, Waiting};
 use crate::record::{CallCommand, Change, Confirm, Flow, LegQuality, LegState, Mark, Ports, Rehome, Side};
@@ -504,9 +504,16 @@ impl Media {
     }
 
     /// The ports that the record has, or others where this home does not have them. Gives whether they are others.
-    pub fn find_ports(&mut self, identity: &Identity, ports: &mut dyn TakePorts) -> bool {
+    pub fn find_ports(
+        &mut self,
+        identity: &Identity,
+        record: &CallRecord,
+        ports: &mut dyn TakePorts,
+    ) -> bool {
         let Some(known) = &self.ports else { return false };
-        if ports.keep(known) {
+        // Numbers that it had in another home give it no right to these.
+        let gives_way = ports.awaits_calls() && !is_heard_at(identity, record, known);
+        if !gives_way && ports.keep(known) {
             return false;
         }
         let ranges = ranges(&identity.context.resources, &identity.party, identity.callee.as_ref());
@@ -699,6 +706,14 @@ fn names(ours: &[u8], address: IpAddr, ports: &[u16]) -> bool {
         let at = media.endpoint().map_or(address, |endpoint| endpoint.rtp.ip());
         !media.is_active() || (at == address && ports.get(index) == Some(&media.port()))
     })
+}
+
+/// Whether a peer of a call sends to these ports of this home.
+fn is_heard_at(identity: &Identity, record: &CallRecord, ports: &Ports) -> bool {
+    let is_told = |leg: &LegState, ports| names(&leg.local_sdp, identity.context.media, ports);
+    !identity.is_stranded(record)
+        || matches!(&record.phase, Phase::Answered { confirm, .. }
+            if is_told(&confirm.ingress, &ports.ingress) || is_told(&confirm.egress, &ports.egress))
 }
 
 /// The payload types of our speech that the peer's last description knows too, by the names of their codecs.

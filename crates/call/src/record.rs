@@ -75,6 +75,13 @@ pub struct Ports {
     pub egress: SmallVec<[u16; 2]>,
 }
 
+impl Ports {
+    /// Those of both sides.
+    pub fn pairs(&self) -> impl Iterator<Item = media::PortPair> {
+        self.ingress.iter().chain(&self.egress).copied().filter_map(media::PortPair::new)
+    }
+}
+
 /// Who ended a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

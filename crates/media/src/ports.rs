@@ -27,6 +27,12 @@ impl PortPair {
     pub const fn rtcp(self) -> u16 {
         self.0 + 1
     }
+
+    /// One pair of eight is spare. A call that has one is recorded where all nodes see it, so whoever takes its home over knows
+    /// of every spare pair whether it is free.
+    pub const fn is_spare(self) -> bool {
+        self.0 % 16 == 14
+    }
 }
 
 /// Why a range of ports cannot serve.
@@ -93,6 +99,10 @@ pub struct PortPool {
     uses: Vec<Use>,
     /// The free pairs, the longest unused first. Pairs that were claimed since stand here too: `Slot` knows.
     queue: VecDeque<u16>,
+    /// The same for spare pairs, where they are set aside.
+    spare: Option<VecDeque<u16>>,
+    /// Whether calls are still to claim pairs, and not all of those are known.
+    awaits_calls: bool,
     queued: Vec<bool>,
     resting: VecDeque<(Instant, u16)>,
     reserved: Vec<PortPair>,
@@ -121,11 +131,21 @@ impl PortPool {
             rest,
             uses: vec![Use::Free; usize::from(count)],
             queue,
+            spare: None,
+            awaits_calls: false,
             queued: vec![true; usize::from(count)],
             resting: VecDeque::new(),
             reserved: Vec::new(),
             free: usize::from(count),
         })
+    }
+
+    /// From now on spare pairs go last, and first while calls are awaited.
+    pub fn set_spare_aside(&mut self) {
+        if self.spare.is_none() {
+            let (spare, queue) = self.queue.iter().partition(|index| self.pair(**index).is_spare());
+            (self.spare, self.queue) = (Some(spare), queue);
+        }
     }
 
     /// Takes the pair that has been free for the longest time, or else has rested longest; `None` if all are in use.
@@ -137,27 +157,40 @@ impl PortPool {
     pub fn allocate_within(&mut self, now: Instant, ports: &RangeInclusive<u16>) -> Option<PortPair> {
         self.wake(now);
         let fits = |pair: PortPair| ports.contains(&pair.rtp()) && ports.contains(&pair.rtcp());
-        let mut at = 0;
-        while let Some(index) = self.queue.get(at).copied() {
-            let pair = self.pair(index);
-            if self.uses.get(usize::from(index)) != Some(&Use::Free) {
-                // Claimed while it stood in the queue.
-                self.queue.remove(at);
-                self.set_queued(index, false);
-            } else if fits(pair) {
-                self.queue.remove(at);
-                self.set_queued(index, false);
+        for is_spare in [self.awaits_calls, !self.awaits_calls] {
+            if let Some(index) = self.dequeue(is_spare, fits) {
                 self.set(index, Use::Taken);
                 self.free -= 1;
-                return Some(pair);
-            } else {
-                at += 1;
+                return Some(self.pair(index));
             }
         }
         let at = self.resting.iter().position(|(_, index)| fits(self.pair(*index)))?;
         let (_, index) = self.resting.remove(at)?;
         self.set(index, Use::Taken);
         Some(self.pair(index))
+    }
+
+    /// Takes the first free pair that fits out of one of the queues.
+    fn dequeue(&mut self, is_spare: bool, fits: impl Fn(PortPair) -> bool) -> Option<u16> {
+        let mut at = 0;
+        loop {
+            let index = *self.queue_of(is_spare)?.get(at)?;
+            // It may have been claimed while it stood in the queue.
+            let is_free = self.uses.get(usize::from(index)) == Some(&Use::Free);
+            if is_free && !fits(self.pair(index)) {
+                at += 1;
+                continue;
+            }
+            self.queue_of(is_spare)?.remove(at);
+            self.set_queued(index, false);
+            if is_free {
+                return Some(index);
+            }
+        }
+    }
+
+    fn queue_of(&mut self, is_spare: bool) -> Option<&mut VecDeque<u16>> {
+        if is_spare { self.spare.as_mut() } else { Some(&mut self.queue) }
     }
 
     /// Takes this very pair, for a call that had it before (after a restart or a takeover); resting pairs
@@ -174,16 +207,26 @@ impl PortPool {
         true
     }
 
-    /// Keeps a pair from new calls: peers send to it, and their call may yet claim it.
-    pub fn reserve(&mut self, pair: PortPair) {
-        if let Some(index) = self.index(pair).filter(|_| self.claim(pair)) {
-            self.set(index, Use::Reserved);
-            self.reserved.push(pair);
+    /// Calls are still to claim pairs, to which their peers send: these, which no new call gets, and others that nobody can name,
+    /// none of them spare.
+    pub fn await_calls(&mut self, known: impl IntoIterator<Item = PortPair>) {
+        self.awaits_calls = true;
+        for pair in known {
+            if let Some(index) = self.index(pair).filter(|_| self.claim(pair)) {
+                self.set(index, Use::Reserved);
+                self.reserved.push(pair);
+            }
         }
     }
 
-    /// Gives back the reserved pairs that nobody has claimed.
+    /// Whether that is still so.
+    pub const fn awaits_calls(&self) -> bool {
+        self.awaits_calls
+    }
+
+    /// No call is awaited any more: gives back the reserved pairs that nobody has claimed.
     pub fn end_reservations(&mut self, now: Instant) {
+        self.awaits_calls = false;
         for pair in std::mem::take(&mut self.reserved) {
             let state = self.index(pair).and_then(|index| self.uses.get(usize::from(index)));
             if state == Some(&Use::Reserved) && self.claim(pair) {
@@ -223,7 +266,8 @@ impl PortPool {
             self.free += 1;
             if self.queued.get(usize::from(index)) == Some(&false) {
                 self.set_queued(index, true);
-                self.queue.push_back(index);
+                let is_spare = self.pair(index).is_spare();
+                self.spare.as_mut().filter(|_| is_spare).unwrap_or(&mut self.queue).push_back(index);
             }
         }
     }
@@ -271,11 +315,31 @@ mod tests {
     fn a_reserved_pair_goes_to_its_own_call_or_to_nobody_until_it_is_given_up() {
         let mut pool = pool(100..=105);
         let now = Instant::ZERO;
-        [100, 102].into_iter().for_each(|port| pool.reserve(PortPair(port)));
+        pool.await_calls([PortPair(100), PortPair(102)]);
         assert_eq!([pool.allocate(now), pool.allocate(now)], [Some(PortPair(104)), None]);
         assert!(pool.claim(PortPair(100)));
         pool.end_reservations(now);
         assert_eq!([pool.allocate(now), pool.allocate(now)], [Some(PortPair(102)), None]);
+    }
+
+    /// Of the 16 pairs from 160 to 191, 174 and 190 are spare.
+    #[test]
+    fn spare_pairs_go_last_and_first_while_calls_are_awaited() {
+        let draw = |pool: &mut PortPool, second: u64, count: usize| -> BTreeSet<u16> {
+            (0..count).filter_map(|_| pool.allocate(at(second))).map(PortPair::rtp).collect()
+        };
+        let mut pool = pool(160..=191);
+        pool.set_spare_aside();
+        let others = draw(&mut pool, 0, 14);
+        assert_eq!(draw(&mut pool, 0, 3), [174, 190].into());
+        [174, 190].into_iter().chain(others).for_each(|port| pool.release(at(0), PortPair(port)));
+
+        pool.await_calls([PortPair(160)]);
+        assert_eq!(draw(&mut pool, 2, 2), [174, 190].into());
+        assert_eq!(draw(&mut pool, 2, 1), [162].into(), "no call is refused for want of a spare pair");
+        pool.release(at(2), PortPair(174));
+        pool.end_reservations(at(2));
+        assert!(!draw(&mut pool, 4, 13).contains(&174));
     }
 
     #[test]

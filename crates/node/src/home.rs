@@ -117,6 +117,11 @@ impl Home {
         self.is_left.load(Ordering::SeqCst)
     }
 
+    /// Whether calls are still to come from a shard.
+    pub(crate) fn awaits_calls(&self) -> bool {
+        lock(&self.ports).awaits_calls()
+    }
+
     /// No call is to come any more for which ports were kept.
     pub(crate) fn end_reservations(&self, now: Instant) {
         lock(&self.ports).end_reservations(now);

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ::media::{PortPair, PortPool};
-use call::{CallId, CallRecord, Context, HomeId, Phase};
+use ::media::PortPool;
+use call::{CallId, CallRecord, Context, HomeId, Phase, Ports};
 use cluster::Held;
 use futures::future::select;
 use machine::Instant;
@@ -219,10 +219,7 @@ impl HomeKeeper {
         held: &Held,
         sockets: Sockets,
     ) -> Result<(), StartError> {
-        let mut chance = self.site.chance.generator();
-        let mut ports = PortPool::new(config.media_ports.clone(), self.site.config.media_rest, &mut chance)?;
-        let awaited = self.site.cluster.cluster().shards().awaited_ports(held.home);
-        awaited.into_iter().filter_map(PortPair::new).for_each(|pair| ports.reserve(pair));
+        let ports = self.ports(config, held.home)?;
         let context = Context {
             home: held.home,
             epoch: held.epoch,
@@ -262,6 +259,20 @@ impl HomeKeeper {
         self.transport.open(&sockets);
         self.listen(&home, sockets);
         Ok(())
+    }
+
+    /// A home's media ports, of which new calls get none that a call in a shard may have.
+    fn ports(&self, config: &HomeConfig, home: HomeId) -> Result<PortPool, StartError> {
+        let (shards, mut chance) = (self.site.cluster.cluster().shards(), self.site.chance.generator());
+        let mut ports = PortPool::new(config.media_ports.clone(), self.site.config.media_rest, &mut chance)?;
+        let awaited = shards.awaited_ports(home);
+        if (shards.is_used() || awaited.is_some()) && !planted("no-ports-spared") {
+            ports.set_spare_aside();
+        }
+        if let Some(known) = awaited {
+            ports.await_calls(known.iter().flat_map(Ports::pairs));
+        }
+        Ok(ports)
     }
 
     /// Brings a home's address to this machine, if it floats.
@@ -304,6 +315,9 @@ impl HomeKeeper {
 
     /// Where shards have handed over all that they had of a home, no ports are kept for them any more.
     pub(crate) fn end_reservations(&self) {
+        if !lock(&self.moves.adopted).is_empty() {
+            return; // They have not taken theirs yet.
+        }
         for home in self.homes.all() {
             if self.site.cluster.read(|state| state.shards().claimed_at(home.id).is_none()) {
                 home.end_reservations(self.site.now());

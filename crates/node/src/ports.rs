@@ -159,6 +159,10 @@ impl TakePorts for PortsOf<'_> {
         self.home.release_ports(self.now, &claimed);
         false
     }
+
+    fn awaits_calls(&self) -> bool {
+        self.home.awaits_calls() && self.calls.streams(self.call) == 0
+    }
 }
 
 impl Calls {

@@ -94,7 +94,7 @@ fn ports_that_the_home_does_not_have_are_drawn_anew_and_committed_first() {
     for keeps in [true, false] {
         let mut w = World::new();
         connected(&mut w);
-        w.ports = HomePorts { first: 30_000, keeps };
+        w.ports = HomePorts { first: 30_000, keeps, awaits: false };
         w.adopt_at(ELSEWHERE);
         let first = w.proposed.front().map(name_of);
         w.commit_all();
@@ -114,6 +114,28 @@ fn ports_that_the_home_does_not_have_are_drawn_anew_and_committed_first() {
         assert_eq!(line(&again.body(), "m="), line(&far.body(), "m="));
         assert!(cseq(&again) > cseq(&far));
     }
+}
+
+#[test]
+fn in_a_home_that_awaits_calls_only_those_keep_their_ports_whose_peers_send_there() {
+    let mut w = World::new();
+    connected(&mut w);
+    w.ports = HomePorts { first: 30_000, keeps: true, awaits: true };
+    w.take_over();
+    w.commit_all();
+    w.expect_silence();
+
+    w.adopt_at(ELSEWHERE);
+    w.commit_all();
+    let (near, far) = reinvites(&mut w);
+    assert!(near.body().contains("m=audio 30000 ") && far.body().contains("m=audio 40000 "));
+
+    w.receive(CALLER, &response(&near, "200 OK", "", CALLER_CONTACT, &version(OFFER, "o=a 1 ", 2)));
+    w.commit_all();
+    w.ports.first = 32_000;
+    w.take_over();
+    w.commit_all();
+    assert!(w.expect(CALLEE, "INVITE").body().contains("m=audio 40000 "));
 }
 
 #[test]
@@ -468,7 +490,7 @@ fn a_call_that_comes_back_to_its_first_home_is_told_again() {
     w.commit_all();
     w.expect(CALLER, "ACK");
     // The callee never heard of the second home; the first has other ports for it now.
-    w.ports = HomePorts { first: 12_000, keeps: false };
+    w.ports = HomePorts { first: 12_000, keeps: false, awaits: false };
     w.adopt_at(OURS);
     w.commit_all();
     let (near, far) = reinvites(&mut w);

@@ -315,7 +315,8 @@ impl Sim {
             Some(home) => {
                 self.moves += 1;
                 // Each home has ports of its own.
-                self.w.ports = HomePorts { first: 10_000 + 100 * self.moves as u16, keeps: false };
+                self.w.ports =
+                    HomePorts { first: 10_000 + 100 * self.moves as u16, keeps: false, awaits: false };
                 self.w.adopt_after(applied, home);
             }
             None => self.w.take_over_after(applied),

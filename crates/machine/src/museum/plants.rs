@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 135] = [
+pub static PLANTS: [Plant; 136] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -378,6 +378,7 @@ pub static PLANTS: [Plant; 135] = [
     of_shards("shard-keeps-its-leader", "nobody succeeds the leader of a shard", "healing", 4),
     plant("home-opened-early", "a home is opened before its calls have come from their shard", "I-13", 4)
         .within("--only shard-crash --busy"),
+    of_shards("no-ports-spared", "a new call gets the port of one that only a shard knows", "I-37", 1064),
     plant("only-the-leader-carries", "mail waits for a shard's leader that is gone", "I-55", 3)
         .within("--only shard-crash --busy"),
 ];

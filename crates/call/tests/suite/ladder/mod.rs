@@ -42,6 +42,8 @@ pub struct HomePorts {
     pub first: u16,
     /// Whether it has those of a call from another home.
     pub keeps: bool,
+    /// Whether calls of its own are still to come.
+    pub awaits: bool,
 }
 
 impl TakePorts for HomePorts {
@@ -52,6 +54,10 @@ impl TakePorts for HomePorts {
 
     fn keep(&mut self, ports: &Ports) -> bool {
         self.keeps || ports.ingress.first() == Some(&self.first)
+    }
+
+    fn awaits_calls(&self) -> bool {
+        self.awaits
     }
 }
 
@@ -323,7 +329,7 @@ impl World {
             findings: call::Findings::default(),
         };
         let id = CallId::new(Incarnation(1), 1);
-        let mut ports = HomePorts { first: 10_000, keeps: true };
+        let mut ports = HomePorts { first: 10_000, keeps: true, awaits: false };
         let call = Call::new(now, wall, context.clone(), id, arrival, &mut ports);
         let mut world = World {
             now,
