@@ -78,7 +78,7 @@ impl Identity {
 
     /// The From tag of an attempt, and of those that follow it at the same target.
     pub fn egress_tag(&self, attempt: u16) -> Tag {
-        route::tag(&self.context.secret, self.id, Side::Egress, &[&attempt.to_be_bytes()])
+        route::egress_tag(&self.context.secret, self.id, attempt)
     }
 
     /// The Call-ID of an attempt, and of those that follow it at the same target.

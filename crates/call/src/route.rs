@@ -12,6 +12,8 @@ use crate::record::{InviteKey, Side};
 const BRANCH: &[u8] = b"z9hG4bKb";
 /// Requests that belong to no call.
 const ERRAND: &[u8] = b"z9hG4bKr";
+/// Of so many attempts of a call a tag is recognised when the call is gone. A stranger's guess costs a digest for each.
+const ATTEMPTS_KNOWN: u16 = 32;
 
 /// The call whose request this response answers.
 pub fn response(message: &Message<'_>) -> Option<CallId> {
@@ -26,6 +28,13 @@ pub fn response(message: &Message<'_>) -> Option<CallId> {
 /// The call in whose dialog this request was sent.
 pub fn request(message: &Message<'_>) -> Option<CallId> {
     call_of_tag(message.to().ok()?.tag()?).map(|(call, _)| call)
+}
+
+/// Whether a request bears the tag under which we called somebody, which no stranger can make up.
+pub fn is_from_a_callee(secret: &Secret, message: &Message<'_>) -> bool {
+    let Some(shown) = message.to_tag().ok().flatten() else { return false };
+    let Some((call, Side::Egress)) = call_of_tag(shown) else { return false };
+    (0..ATTEMPTS_KNOWN).any(|attempt| *shown == egress_tag(secret, call, attempt))
 }
 
 /// The call and the leg that a tag of ours belongs to.
@@ -107,6 +116,11 @@ pub fn tag(secret: &Secret, call: CallId, side: Side, parts: &[&[u8]]) -> Tag {
     out
 }
 
+/// The From tag of an attempt.
+pub fn egress_tag(secret: &Secret, call: CallId, attempt: u16) -> Tag {
+    tag(secret, call, Side::Egress, &[&attempt.to_be_bytes()])
+}
+
 /// The Call-ID of an egress attempt: says nothing of the caller's.
 pub fn call_id(secret: &Secret, call: CallId, seed: u64, attempt: u16) -> [u8; 32] {
     let mut out = [0; 32];
@@ -171,6 +185,22 @@ mod tests {
         assert_eq!(found(&branch[..39]), None);
         // It is no call's, and a call's is none.
         assert_eq!(found(&super::branch(&secret, id, &[])), None);
+    }
+
+    #[test]
+    fn a_callee_is_known_by_our_tag_and_nobody_can_make_one_up() {
+        let (secret, call) = (Secret::new([1; 16]), CallId(7));
+        let is_known = |tag: Tag| {
+            let text =
+                format!("BYE sip:us SIP/2.0\r\nTo: <sip:a@a>;tag={}\r\n\r\n", String::from_utf8_lossy(&tag));
+            is_from_a_callee(&secret, &Message::parse(text.as_bytes(), Framing::Datagram).expect("good SIP"))
+        };
+        assert!(is_known(egress_tag(&secret, call, 0)) && is_known(egress_tag(&secret, call, 31)));
+        assert!(!is_known(egress_tag(&Secret::new([2; 16]), call, 0)));
+        assert!(!is_known(tag(&secret, call, Side::Ingress, &[&[0, 0]])));
+        let mut of_another = egress_tag(&secret, call, 0);
+        of_another[15] = b'8';
+        assert!(!is_known(of_another));
     }
 
     #[test]

@@ -197,8 +197,13 @@ impl Switch {
                 return Standing::Known;
             }
             let asks_what_we_are = message.method() == Some(Method::Options);
-            let known =
-                is_known(incoming.context, &incoming.flow) && (!asks_what_we_are || self.is_heard(incoming));
+            // Where a redirect or a name has led, no gateway need admit the address.
+            let was_called = || {
+                route::is_from_a_callee(&incoming.context.secret, message) && !planted("callee-is-a-stranger")
+            };
+            let known = (is_known(incoming.context, &incoming.flow)
+                && (!asks_what_we_are || self.is_heard(incoming)))
+                || was_called();
             if is_ack {
                 self.site.metrics.dropped(Drop::Unmatched);
             } else if known {
