@@ -60,6 +60,7 @@ pub use newcomer::Waiting;
 pub(crate) use pending_answers::PendingAnswers;
 pub use repair::{Repair, RepairError};
 pub(crate) use repair::{aside, condemn};
+pub(crate) use store::written_from;
 pub use witness::OlderCopy;
 pub(crate) use witness::{older_copy, tell_kept};
 

@@ -16,7 +16,7 @@ use openraft::{EntryPayload, OptionalSend};
 
 use super::types::{Entry, Place, TypeConfig, from_position, from_vote, to_position, to_vote};
 use crate::codec;
-use crate::command::Command;
+use crate::command::{Command, Stamped};
 use crate::log::{Done, Log};
 
 /// The log as openraft sees it.
@@ -213,6 +213,17 @@ fn encode(payload: &Payload, out: &mut Vec<u8>) {
             codec::encode(membership, out);
         }
     }
+}
+
+/// The batches that a log has on disk from an index on, committed or not.
+pub(crate) fn written_from(log: &Log, first: u64) -> io::Result<Vec<Arc<Stamped>>> {
+    let mut batches = Vec::new();
+    for (_, bytes) in log.read(first, u64::MAX)? {
+        if let EntryPayload::Normal(Entry(stamped)) = decode(&bytes)? {
+            batches.push(stamped);
+        }
+    }
+    Ok(batches)
 }
 
 pub(super) fn decode(bytes: &[u8]) -> io::Result<Payload> {

@@ -6,20 +6,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 
-use call::{Incarnation, NodeId};
+use call::{CallId, CallRecord, Incarnation, NodeId};
 use env::{Chunks, Task};
 use futures::StreamExt as _;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use machine::Instant;
+use machine::museum::planted;
 
 use super::files::Files;
 use super::{Audience, BEAT, MainGroup, ShardCommand, ShardId, ShardState};
 use crate::cluster::{OpenError, Seams, chance};
-use crate::command::{Command, Stamped};
+use crate::command::{Command, Stamped, Verdict};
 use crate::log::{Log, LogHealth};
 use crate::outbox::Outbox;
 use crate::proposer::{Pace, Proposer, Urgency};
-use crate::raft::{Beginning, Group, Install, RaftError, Received, Replicated, find_snapshot, of_shard};
+use crate::raft::{
+    Beginning, Group, Install, RaftError, Received, Replicated, find_snapshot, of_shard, written_from,
+};
 use crate::rounds::Rounds;
 use crate::state::SnapshotError;
 
@@ -145,6 +148,23 @@ impl Member {
     /// Looks at this node's copy.
     pub(super) fn read<R>(&self, look: impl FnOnce(&ShardState) -> R) -> R {
         look(&lock(&self.copy.state))
+    }
+
+    /// The calls of a shard that will never decide again, with all that this node's log has of them. A log learns only with
+    /// its next write that its last entries were committed, and those that were not have had no effect that they could contradict.
+    pub(super) fn last_records(&self) -> BTreeMap<CallId, Arc<CallRecord>> {
+        let mut state = self.read(ShardState::clone);
+        let mut records: BTreeMap<_, _> = state.calls().map(|it| (it.id, it.clone())).collect();
+        let written = written_from(&self.log, self.applied() + 1).unwrap_or_else(|error| {
+            tracing::warn!(shard = %self.id, %error, "the last changes of a lost shard's calls can't be read");
+            Vec::new()
+        });
+        for stamped in written.iter().filter(|_| !planted("salvaged-without-the-last-entries")) {
+            if state.apply(stamped, &mut Vec::new()) != Verdict::Repeated {
+                records.extend(state.calls().map(|it| (it.id, it.clone())));
+            }
+        }
+        records
     }
 
     /// The index of the last batch that this process has applied.

@@ -154,9 +154,8 @@ impl Upkeep {
     fn salvage(&self, member: &Member) {
         let live = self.main.replica.read(State::live);
         let is_wanted = |call| matches!(live.get(call), Some(LiveCall::Outlined(it)) if self.main.replica.read(|state| is_orphan(state, it)));
-        let known: Vec<_> = member.read(|state| state.calls().cloned().collect());
-        let orphans: Vec<_> =
-            known.into_iter().filter(|it| is_wanted(it.id)).take(PARCEL_MAX).map(Whole).collect();
+        let known = member.last_records().into_values();
+        let orphans: Vec<_> = known.filter(|it| is_wanted(it.id)).take(PARCEL_MAX).map(Whole).collect();
         if !orphans.is_empty() {
             return self.main.tell(ShardCommand::Fetch(orphans));
         }

@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 137] = [
+pub static PLANTS: [Plant; 138] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -379,6 +379,12 @@ pub static PLANTS: [Plant; 137] = [
     plant("home-opened-early", "a home is opened before its calls have come from their shard", "I-13", 4)
         .within("--only shard-crash --busy"),
     of_shards("no-ports-spared", "a new call gets the port of one that only a shard knows", "I-37", 1064),
+    of_shards(
+        "salvaged-without-the-last-entries",
+        "a lost shard's calls lack what its log has",
+        "I-31",
+        1790,
+    ),
     of_shards(
         "callee-is-a-stranger",
         "the late BYE of a callee that no gateway admits gets no answer",
