@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Context;
 use std::time::Duration;
 
+use ::machine::museum::planted;
 use call::NodeId;
 use env::Purpose;
 use futures::StreamExt as _;
@@ -81,7 +82,7 @@ impl Group {
             election_timeout_min: begin.detect.as_millis() as u64 * 4,
             election_timeout_max: QUIET_LEAD_MS,
             // An older copy of a disk is known by its main log alone. One that passes is given again what it has forgotten.
-            allow_log_reversion: Some(true),
+            allow_log_reversion: Some(!planted("shard-log-not-given-again")),
             ..super::config(begin.detect)
         };
         let first_ticket = begin.chance.next_u64();

@@ -6,9 +6,9 @@ use call::CallId;
 use cluster::LiveCall;
 use cluster::shard::ShardId;
 
-use super::{Invariant, View, in_shards};
+use super::{Invariant, View, in_shards, unseen_cdrs};
 
-/// I-28. A CDR stays in the state until two nodes have it on disk, which is longer than between two looks.
+/// I-28.
 #[derive(Debug, Default)]
 pub struct OneCdrPerCall {
     admitted: BTreeSet<CallId>,
@@ -64,6 +64,12 @@ impl Invariant for OneCdrPerCall {
         self.admitted
             .extend(self.of_shards.iter().filter(|(_, of)| !self.lost.contains(of)).map(|(call, _)| call));
         view.moved.iter().find_map(|node| {
+            for (number, cdr) in unseen_cdrs(node, |number| self.by_number.contains_key(&number)) {
+                let call = cdr["id"].as_str().and_then(|id| CallId::from_hex(id.as_bytes()));
+                if let Some(twice) = call.and_then(|call| self.made(number, call)) {
+                    return Some(twice);
+                }
+            }
             let (made, live) = node.cluster().read(|state| {
                 (state.cdrs_made(), state.live().iter().map(LiveCall::id).collect::<BTreeSet<_>>())
             });

@@ -51,6 +51,10 @@ impl OneFinal {
         differs.then(|| format!("answered {first} with tag {tag}, then {status} with tag {}", letter.to_tag))
     }
 
+    fn was_answered(&self, letter: &SipText<'_>) -> bool {
+        self.finals.get(&(letter.call_id.to_owned(), letter.cseq.0)).is_some_and(|(first, _)| *first < 300)
+    }
+
     fn invited(&mut self, number: u32, callee: IpAddr, why: String, letter: &SipText<'_>) -> Option<String> {
         let asked = self.asked.entry((number, callee, why)).or_default();
         if !asked.iter().any(|known| known == letter.call_id) {
@@ -84,7 +88,7 @@ impl Invariant for OneFinal {
         // A node without a majority carries a call for help on, and the others adopt it as far as they know it.
         let is_carried_twice = self.variety.is_emergency(number) && self.effects.adoption(number).is_some();
         let found = match (letter.is_final_to_invite(), letter.start) {
-            (Some(300..), _) if is_carried_twice => None,
+            (Some(300..), _) if is_carried_twice && self.was_answered(&letter) => None,
             (Some(status), _) if is_caller(sent.to.ip()) => {
                 let alone = node_at(sent.from.ip()).is_some() && status >= 300;
                 self.answered(&letter, status, alone || self.effects.is_harmed(number))

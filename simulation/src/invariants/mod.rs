@@ -54,7 +54,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use call::CallRecord;
-use cluster::{LiveCall, State};
+use cluster::{CdrFilter, LiveCall, State};
 use machine::Instant;
 use node::NodeHandle;
 
@@ -196,6 +196,15 @@ pub(crate) fn records(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
     let mut records = in_shards(node);
     node.cluster().read(|state| records.extend(state.calls().cloned()));
     records
+}
+
+/// The CDRs on a node's disk that no look has met, by their numbers. A copy that is far behind makes one and lets it go in one leap.
+pub(crate) fn unseen_cdrs(node: &NodeHandle, is_seen: impl Fn(u64) -> bool) -> Vec<(u64, serde_json::Value)> {
+    if (1..=node.cluster().read(State::cdrs_made)).all(&is_seen) {
+        return Vec::new();
+    }
+    let written = node.cluster().cdrs(&CdrFilter::default()).unwrap_or_default().into_iter();
+    written.filter_map(|cdr| Some((cdr["seq"].as_u64().filter(|it| !is_seen(*it))?, cdr))).collect()
 }
 
 /// How far each node's copy had come at the last look. One that moves on by several entries at once hides what was true

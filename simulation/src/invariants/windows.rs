@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use call::{CallRecord, Cdr};
+use call::CallRecord;
 use cluster::State;
+use node::NodeHandle;
 use trunk::Scope;
 
-use super::{Invariant, View};
+use super::{Invariant, View, unseen_cdrs};
 use crate::plan::trunk_name;
 use crate::redirects::forwarder;
 use crate::sip_text::number_in;
@@ -17,6 +18,8 @@ use crate::variety::Variety;
 #[derive(Debug)]
 pub struct CountedOnce {
     variety: Variety,
+    /// The numbers of all CDRs that were looked at.
+    seen: BTreeSet<u64>,
     /// The numbers of the CDRs of calls that were admitted: a refused one tried nobody.
     admitted: BTreeSet<u64>,
     /// Those of calls that another trunk has forwarded.
@@ -26,18 +29,29 @@ pub struct CountedOnce {
 impl CountedOnce {
     /// In a world of this sort.
     pub fn new(variety: Variety) -> CountedOnce {
-        CountedOnce { variety, admitted: BTreeSet::new(), forwarded: BTreeSet::new() }
+        CountedOnce { variety, seen: BTreeSet::new(), admitted: BTreeSet::new(), forwarded: BTreeSet::new() }
     }
 
     fn see(&mut self, state: &State) {
-        let counts = |cdr: &Cdr| {
-            let called = number_in(cdr.facts.to.as_bytes());
-            // Of a call that was lost with its shard nobody knows whom it tried.
-            (!cdr.attempts.is_empty() || cdr.reason.ends_with("lost with most of its nodes"))
-                && !called.is_some_and(|number| self.variety.is_emergency(number))
-        };
-        for (number, cdr) in state.cdrs().filter(|(_, cdr)| counts(cdr)) {
-            let of = if cdr.linked.is_some() { &mut self.forwarded } else { &mut self.admitted };
+        for (number, cdr) in state.cdrs() {
+            self.count(number, (&cdr.facts.to, &cdr.reason), !cdr.attempts.is_empty(), cdr.linked.is_some());
+        }
+    }
+
+    fn read(&mut self, node: &NodeHandle) {
+        for (number, cdr) in unseen_cdrs(node, |number| self.seen.contains(&number)) {
+            let text = |field: &str| cdr[field].as_str().unwrap_or_default();
+            let has_tried = cdr["attempts"].as_array().is_some_and(|it| !it.is_empty());
+            self.count(number, (text("to"), text("reason")), has_tried, !cdr["linked_id"].is_null());
+        }
+    }
+
+    fn count(&mut self, number: u64, (to, reason): (&str, &str), has_tried: bool, is_linked: bool) {
+        self.seen.insert(number);
+        let is_emergency = number_in(to.as_bytes()).is_some_and(|it| self.variety.is_emergency(it));
+        // Of a call that was lost with its shard nobody knows whom it tried.
+        if (has_tried || reason.ends_with("lost with most of its nodes")) && !is_emergency {
+            let of = if is_linked { &mut self.forwarded } else { &mut self.admitted };
             of.insert(number);
         }
     }
@@ -65,6 +79,7 @@ impl Invariant for CountedOnce {
 
     fn end(&mut self, view: &View<'_>) -> Option<String> {
         self.look(view);
+        view.nodes.iter().for_each(|node| self.read(node));
         let day = |state: &State, trunk| state.usage(&Scope::Trunk(trunk)).day;
         view.nodes.iter().find_map(|node| {
             node.cluster().read(|state| {

@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 138] = [
+pub static PLANTS: [Plant; 139] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -384,6 +384,12 @@ pub static PLANTS: [Plant; 138] = [
         "a lost shard's calls lack what its log has",
         "I-31",
         1790,
+    ),
+    of_shards(
+        "shard-log-not-given-again",
+        "a shard's leader holds a follower to what it has forgotten",
+        "healing",
+        853,
     ),
     of_shards(
         "callee-is-a-stranger",
