@@ -371,6 +371,11 @@ pub fn binary() -> PathBuf {
     test.ancestors().nth(2).map_or_else(|| "banyan".into(), |dir| dir.join("banyan"))
 }
 
+/// Stands before a node's command line, and puts another program in its place.
+pub fn instead(program: &str) -> Vec<String> {
+    ["sh", "-c", "shift; exec \"$0\" \"$@\"", program].map(str::to_owned).to_vec()
+}
+
 const PATIENCE: Duration = Duration::from_secs(30);
 /// A call whose far side has vanished ends when its transactions give up: 64·T1 (RFC 3261 §17), and some.
 const CALLS_PATIENCE: Duration = Duration::from_secs(75);

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use tests::node::Node;
+use tests::node::{Node, instead};
 use tests::orders::{Load, office};
 use tests::trio::{Setup, Trio, items};
 use tests::wait;
@@ -11,11 +11,6 @@ use tests::wait;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Calls are up while each node is changed.
 const HOLD_S: f64 = 20.0;
-
-/// Stands before a node's command line, and puts another program in its place.
-fn instead(program: &str) -> Vec<String> {
-    ["sh", "-c", "shift; exec \"$0\" \"$@\"", program].map(str::to_owned).to_vec()
-}
 
 #[test]
 fn t70_a_cluster_of_the_first_release_is_upgraded_node_by_node_with_calls_up() {

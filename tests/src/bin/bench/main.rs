@@ -88,7 +88,7 @@ const USAGE: &str = "usage: cargo xtask bench                measures everything
                                     [--parts cost,maximum,memory,overload] [--only banyan|kamailio]
        cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--only cluster|kamailio]
        cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
-                               [--held 100000] [--shard-size 3]
+                               [--held 100000] [--shard-size 3] [--beside PROGRAM]
        cargo xtask bench rtp [--srtp] [--calls 200,500] [--rounds 3] [--seconds 5]
        cargo xtask bench records [--count 1000000] [--readers 100] [--rate 200] [--seconds 10]
 example: cargo xtask bench signalling --parts cost --rounds 5";

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use tests::node::instead;
 use tests::trio::Trio;
 use tests::{http, wait};
 
@@ -21,6 +22,8 @@ pub struct Options {
     rounds: usize,
     held: u64,
     shard_size: u8,
+    /// Another build of the program, of which three nodes are measured too.
+    beside: Option<String>,
 }
 
 type Part = fn(&Options) -> Result<String, BenchError>;
@@ -41,6 +44,7 @@ impl Options {
             rounds: 3,
             held: 100_000,
             shard_size: 3,
+            beside: None,
         };
         for pair in words.chunks(2) {
             options
@@ -61,6 +65,9 @@ impl Options {
             ["--rounds", rounds] => self.rounds = rounds.parse().ok()?,
             ["--shard-size", size] => self.shard_size = size.parse().ok()?,
             ["--held", calls] => self.held = calls.parse().ok()?,
+            ["--beside", program] => {
+                self.beside = Some(std::fs::canonicalize(program).ok()?.to_str()?.to_owned())
+            }
             _ => return None,
         }
         Some(())
@@ -77,14 +84,27 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
     Ok(())
 }
 
-/// The clusters that are compared: their names, their nodes, and `cluster.shard_size`.
-const CLUSTERS: [(&str, u8, u8); 3] = [("three", 3, 0), ("nine", 9, 0), ("shards", 9, 3)];
+/// One of the clusters that are compared.
+struct Cluster {
+    name: &'static str,
+    nodes: u8,
+    shard_size: u8,
+    launcher: Vec<String>,
+}
 
 /// The CPU of three nodes, of nine, and of nine in shards, in turns: without calls, and for a call at each rate.
 fn nodes(options: &Options) -> Result<String, BenchError> {
-    let mut rounds = CLUSTERS.map(|_| Vec::new());
+    let own = [("three", 3, 0), ("nine", 9, 0), ("shards", 9, 3)];
+    let own = own.map(|(name, nodes, shard_size)| Cluster { name, nodes, shard_size, launcher: Vec::new() });
+    let other = options.beside.iter().map(|it| Cluster {
+        name: "beside",
+        nodes: 3,
+        shard_size: 0,
+        launcher: instead(it),
+    });
+    let mut clusters: Vec<_> = own.into_iter().chain(other).map(|it| (it, Vec::new())).collect();
     for _ in 0..options.rounds {
-        for (cluster, rounds) in CLUSTERS.into_iter().zip(&mut rounds) {
+        for (cluster, rounds) in &mut clusters {
             rounds.push(costs(options, cluster)?);
         }
     }
@@ -92,27 +112,23 @@ fn nodes(options: &Options) -> Result<String, BenchError> {
         let below = ["  of the busiest node", "  post-dial delay p50, ms", "  p99"].map(str::to_owned);
         std::iter::once(format!("CPU s per 1,000 calls at {rate}/s")).chain(below)
     });
-    let mut table = format!(
-        "{:36} {:>8} {:>8} {:>6} {:>8} {:>6}\n",
-        "all nodes together", "three", "nine", "ratio", "shards", "ratio"
-    );
+    let mut table = format!("{:36}", "all nodes together");
+    table.extend(clusters.iter().map(|(it, _)| format!(" {:>8} {:>6}", it.name, "ratio")));
     for (row, name) in std::iter::once("CPU s a second, idle".to_owned()).chain(rates).enumerate() {
         let of =
             |rounds: &Vec<Vec<f64>>| median(rounds.iter().filter_map(|it| it.get(row).copied()).collect());
-        let [three, nine, shards] = rounds.each_ref().map(of);
-        table += &format!(
-            "{name:36} {three:8.3} {nine:8.3} {:6.2} {shards:8.3} {:6.2}\n",
-            nine / three,
-            shards / three
-        );
+        let figures: Vec<f64> = clusters.iter().map(|(_, rounds)| of(rounds)).collect();
+        let three = figures.first().copied().unwrap_or(f64::NAN);
+        table += &format!("\n{name:36}");
+        table.extend(figures.iter().map(|figure| format!(" {figure:8.3} {:6.2}", figure / three)));
     }
-    Ok(table)
+    Ok(table + "\n")
 }
 
 /// A column of that table.
-fn costs(options: &Options, (name, nodes, shard_size): (&str, u8, u8)) -> Result<Vec<f64>, BenchError> {
+fn costs(options: &Options, cluster: &Cluster) -> Result<Vec<f64>, BenchError> {
     const IDLE: Duration = Duration::from_secs(4);
-    let subject = start_cluster(nodes, shard_size, Vec::new())?;
+    let subject = start_cluster(cluster.nodes, cluster.shard_size, cluster.launcher.clone())?;
     // The first calls fill allocators and caches.
     load::measure_by(&subject, Load::of(300.0, 2.0), &[])?;
     let processes = subject.processes();
@@ -125,7 +141,7 @@ fn costs(options: &Options, (name, nodes, shard_size): (&str, u8, u8)) -> Result
         let outcome = load::measure_by(&subject, Load::of(*rate, options.seconds), &[])?;
         let spent: Vec<f64> = each().iter().zip(before).map(|(after, before)| after - before).collect();
         let share = spent.iter().copied().fold(0.0, f64::max) / spent.iter().sum::<f64>();
-        println!("{name} {rate}/s: {}", report::line(&outcome));
+        println!("{} {rate}/s: {}", cluster.name, report::line(&outcome));
         let cost = outcome.cpu_s_per_thousand();
         costs.extend([cost, cost * share, outcome.pdd_ms.0, outcome.pdd_ms.1]);
     }
