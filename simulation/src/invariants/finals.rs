@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use call::Phase;
+
 use super::redirects::whom_and_where;
-use super::{Invariant, Sent};
+use super::{Invariant, Sent, number_of, records};
 use crate::fault::Effects;
 use crate::plan::{is_callee, is_caller, node_at};
 use crate::sip_text::{SipText, Start};
@@ -23,6 +25,8 @@ pub struct OneFinal {
     asked: BTreeMap<(u32, IpAddr, String), Vec<String>>,
     /// The Call-IDs under which each callee has challenged: it is asked once more, with an answer.
     challenged: BTreeMap<(u32, IpAddr), BTreeSet<String>>,
+    /// Calls for help that were answered before any record said so, and by which life of which node.
+    unrecorded: BTreeMap<u32, (u64, u64)>,
 }
 
 impl OneFinal {
@@ -34,6 +38,7 @@ impl OneFinal {
             finals: BTreeMap::new(),
             asked: BTreeMap::new(),
             challenged: BTreeMap::new(),
+            unrecorded: BTreeMap::new(),
         }
     }
 
@@ -51,8 +56,20 @@ impl OneFinal {
         differs.then(|| format!("answered {first} with tag {tag}, then {status} with tag {}", letter.to_tag))
     }
 
-    fn was_answered(&self, letter: &SipText<'_>) -> bool {
-        self.finals.get(&(letter.call_id.to_owned(), letter.cseq.0)).is_some_and(|(first, _)| *first < 300)
+    /// A node without a majority answers a call for help on its own word. Where its beginning was committed, another process takes
+    /// it up as one that rings.
+    fn is_taken_up_again(&mut self, number: u32, sent: &Sent<'_>, letter: &SipText<'_>) -> bool {
+        let life = (sent.life.node(), sent.life.number());
+        let is_recorded = || {
+            let mut all = sent.nodes.iter().flat_map(records);
+            all.any(|it| number_of(&it) == Some(number) && matches!(it.phase, Phase::Answered { .. }))
+        };
+        let answers_help = letter.is_final_to_invite() == Some(200) && self.variety.is_emergency(number);
+        let is_first = || !self.finals.contains_key(&(letter.call_id.to_owned(), letter.cseq.0));
+        if answers_help && is_first() && !is_recorded() {
+            self.unrecorded.entry(number).or_insert(life);
+        }
+        self.unrecorded.get(&number).is_some_and(|by| *by != life)
     }
 
     fn invited(&mut self, number: u32, callee: IpAddr, why: String, letter: &SipText<'_>) -> Option<String> {
@@ -85,10 +102,10 @@ impl Invariant for OneFinal {
             }
             return None;
         }
-        // A node without a majority carries a call for help on, and the others adopt it as far as they know it.
-        let is_carried_twice = self.variety.is_emergency(number) && self.effects.adoption(number).is_some();
+        if self.is_taken_up_again(number, sent, &letter) {
+            return None;
+        }
         let found = match (letter.is_final_to_invite(), letter.start) {
-            (Some(300..), _) if is_carried_twice && self.was_answered(&letter) => None,
             (Some(status), _) if is_caller(sent.to.ip()) => {
                 let alone = node_at(sent.from.ip()).is_some() && status >= 300;
                 self.answered(&letter, status, alone || self.effects.is_harmed(number))
