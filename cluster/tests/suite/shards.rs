@@ -418,15 +418,31 @@ fn every_node_knows_the_ports_of_calls_that_wait_for_their_shard() {
         let mut nodes = sharded(9, Vec::new()).await;
         calls(&nodes, &[9], 0..1).await;
         let ports = call::Ports { ingress: vec![20_000].into(), egress: vec![20_002].into() };
-        call(&nodes, 9, 1, |it| it.ports = Some(ports)).await;
+        call(&nodes, 9, 1, |it| it.ports = Some(ports.clone())).await;
         pause(500).await;
         let home = read(&nodes, |state| state.held(NodeId(9))).remove(0).home;
         [8, 9].into_iter().for_each(|id| nodes.kill(id));
         pause(2_000).await;
-        assert_eq!(nodes.node(1).shards().awaited_ports(home), [20_000, 20_002]);
+        assert_eq!(nodes.node(1).shards().awaited_ports(home), Some(vec![ports]));
         nodes.start(8).await;
         pause(2_000).await;
-        assert!(nodes.node(1).shards().awaited_ports(home).is_empty());
+        assert_eq!(nodes.node(1).shards().awaited_ports(home), None);
+    });
+}
+
+/// 20,014 is the eighth pair from 20,000.
+#[test]
+fn a_call_with_a_spare_port_is_the_main_groups() {
+    virtually(|| async {
+        let nodes = sharded(9, Vec::new()).await;
+        calls(&nodes, &[9], 0..1).await;
+        for (number, egress, in_shards) in [(1, 20_012, 1), (2, 20_014, 1), (3, 20_016, 2)] {
+            let ports = call::Ports { ingress: vec![30_000].into(), egress: vec![egress].into() };
+            pause(500).await;
+            call(&nodes, 9, number, |it| it.ports = Some(ports)).await;
+            pause(500).await;
+            assert_eq!(kept(&nodes), (1 + number as usize - in_shards, in_shards), "{egress}");
+        }
     });
 }
 
