@@ -2,6 +2,7 @@
 //! RFC 4028): each is a server transaction on the side that asked and a client transaction on the far side.
 
 use bytes::Bytes;
+use machine::museum::planted;
 use machine::{Instant, Machine};
 use sip::{Framing, Message, Method, OwnedMessage, response_to};
 use transaction::{
@@ -457,6 +458,23 @@ impl Exchanges {
             }
         }
         self.pump_noting(identity, queue)
+    }
+
+    /// The callee repeats its 2xx on this connection. So it has not heard the ACK on the one before, nor a BYE that followed, which
+    /// no timer repeats over a stream.
+    pub fn repeat_bye(&mut self, queue: &mut Queue, heard: Flow) {
+        let byes = self.all.iter_mut().filter(|it| it.kind == Kind::Bye).filter_map(|it| it.sent.as_mut());
+        for sent in byes.filter(|it| it.side == Side::Egress && !it.client.is_final()) {
+            let is_same_peer =
+                sent.flow.transport == heard.transport && sent.flow.remote.ip() == heard.remote.ip();
+            if is_same_peer
+                && sent.flow.connection != heard.connection
+                && !planted("bye-into-the-old-connection")
+            {
+                sent.flow.connection = heard.connection;
+                queue.send(sent.flow, sent.bytes.clone());
+            }
+        }
     }
 
     /// What was sent along a flow could not be sent.

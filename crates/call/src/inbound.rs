@@ -44,6 +44,14 @@ impl Call {
             return;
         };
         let branch = via.branch.unwrap_or_default();
+        let is_the_callees = || {
+            self.dialogs.legs.as_ref().is_some_and(|legs| legs.egress.dialog.owns(&view))
+                && !planted("bye-into-the-old-connection")
+        };
+        if flow.connection != 0 && matches!((method, status), (Method::Invite, 200..300)) && is_the_callees()
+        {
+            self.follow_flow(Side::Egress, flow);
+        }
         let attempt = self.setup.attempt_mut();
         if let Some(attempt) = attempt.filter(|attempt| attempt.branch == branch) {
             let input = ClientInput::Response { status };
@@ -106,8 +114,8 @@ impl Call {
             .as_ref()
             .is_some_and(|legs| legs.egress.dialog.owns(view) || planted("fork-left-up"))
         {
-            self.follow_flow(Side::Egress, flow);
-            return self.dialogs.repeat_ack(&self.identity, &mut self.queue, &self.media, cseq);
+            self.dialogs.repeat_ack(&self.identity, &mut self.queue, &self.media, cseq);
+            return self.dialogs.exchanges.repeat_bye(&mut self.queue, flow);
         }
         if !self.queue.is_confirming()
             && (0..self.identity.attempts).any(|n| self.identity.attempt_branch(n) == branch)

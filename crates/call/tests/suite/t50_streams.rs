@@ -92,6 +92,42 @@ fn a_callee_that_answered_too_late_and_lost_its_connection_hears_ack_and_bye_aga
     }
 }
 
+/// A callee answers over TCP, on connection 5. Gives its 200, and ours.
+fn answered_over_tcp(w: &mut World) -> (String, Sent) {
+    let addresses = [Transport::Udp, Transport::Tcp].map(|it| (it, OURS.parse().unwrap())).to_vec();
+    let (invite, ok) = picked_up(w);
+    w.context = Arc::new(Context { addresses, ..Context::clone(&w.context) });
+    if let Phase::Answered { confirm, .. } = &mut w.record.as_mut().unwrap().phase {
+        confirm.egress.flow = over_tcp(5);
+    }
+    w.take_over();
+    w.commit_all();
+    w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
+    w.commit_all();
+    w.sent.clear();
+    (response(&invite, "200 OK", "b1", CONTACT, ANSWER), ok)
+}
+
+fn over_tcp(connection: u64) -> Flow {
+    Flow { transport: Transport::Tcp, connection, ..flow(CALLEE) }
+}
+
+#[test]
+fn a_callee_that_repeats_its_answer_on_another_connection_hears_the_bye_there_once() {
+    let mut w = World::new();
+    let (answer, ok) = answered_over_tcp(&mut w);
+    w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
+    w.commit_all();
+    let first = w.expect(CALLEE, "BYE");
+    w.expect(CALLER, "SIP/2.0 200");
+    for byes in [vec![(7, first.text)], Vec::new()] {
+        let message = OwnedMessage::parse(answer.clone().into(), Framing::Stream).unwrap();
+        w.input(Input::Received { message, flow: over_tcp(7) });
+        assert_eq!(w.expect(CALLEE, "ACK").connection, 7);
+        assert_eq!(w.take("BYE").into_iter().map(|it| (it.connection, it.text)).collect::<Vec<_>>(), byes);
+    }
+}
+
 #[test]
 fn a_callee_has_time_to_repeat_its_answer_to_a_node_that_was_mute() {
     // T2 + T1, 4.5 s: a 2xx comes again after T2 at the latest (RFC 3261 §13.3.1.4). `timers.ring` is 60 s.

@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 139] = [
+pub static PLANTS: [Plant; 140] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -132,8 +132,9 @@ pub static PLANTS: [Plant; 139] = [
         "signalwire/freeswitch#2403",
         24,
     ),
-    plant("deadlines-while-mute", "a callee's time runs out while nobody can hear it", "I-41", 438),
-    plant("left-unasked", "a successor does not ask a peer over TCP whether it is still there", "I-8", 383),
+    plant("deadlines-while-mute", "a callee's time runs out while nobody can hear it", "I-41", 520),
+    plant("left-unasked", "a successor does not ask a peer over TCP whether it is still there", "I-8", 140)
+        .within("--busy"),
     plant("branch-drawn-anew", "a successor's copy of the INVITE has another branch", "I-41", 2),
     plant("answer-not-repeated", "a successor does not repeat the 200 that has no ACK", "I-8", 10)
         .within("--only crash --busy"),
@@ -157,8 +158,9 @@ pub static PLANTS: [Plant; 139] = [
         "resumed-without-address",
         "a node that is resumed as it gives up its own address lets go of it",
         "I-8",
-        112,
-    ),
+        1,
+    )
+    .within("--only drain-resume --busy"),
     plant("drained-keeps-its-homes", "a drained node keeps its homes", "livekit/agents#3020", 14),
     plant(
         "late-answer-ignored",
@@ -195,7 +197,8 @@ pub static PLANTS: [Plant; 139] = [
     plant("stranger-forwarded-to", "a call that a trunk forwards goes to the stranger itself", "I-25", 10),
     plant("forwarding-uncounted", "no trunk's windows count a call that it forwards", "I-1, toll fraud", 10),
     plant("forwarding-unbilled", "a call that a trunk forwards has no CDR of its own", "I-28", 10),
-    plant("down-tried-first", "targets that are known to be down keep their place in a plan", "I-24", 257),
+    plant("down-tried-first", "targets that are known to be down keep their place in a plan", "I-24", 4)
+        .within("--only peer-cut"),
     plant("insides-shown", "what a network keeps to itself passes to the other side", "I-38, ES2020-01", 1),
     plant("help-is-limited", "an emergency call needs a free slot", "I-27", 15),
     plant("everyone-registers", "every node registers each account, whoever has claimed it", "I-23", 9),
@@ -334,15 +337,16 @@ pub static PLANTS: [Plant; 139] = [
         "I-7",
         113,
     ),
-    of_shards(
+    plant(
         "abandoned-call-begins",
         "a call that is given up before it first runs binds its ports",
         "healing",
         395,
-    ),
+    )
+    .within("--nodes 9 --calls 11 --faults 1,2,3,4,5,6,7,8,9,11,12,13,14,16"),
     of_shards("nonce-not-recalled", "the main group uses a nonce that it has lent", "I-54", 1634),
     of_shards("shard-nonce-forgotten", "a shard lets a second call in with the same nonce", "I-54", 1634),
-    of_shards("shard-commits-for-the-mute", "a shard ends calls of a node that can't say BYE", "I-10", 969),
+    of_shards("shard-commits-for-the-mute", "a shard ends calls of a node that can't say BYE", "I-56", 969),
     of_shards("letters-read-twice", "mail between groups that comes again is read again", "I-28, I-52", 3),
     of_shards("token-spent-twice", "a shard keeps the token of a call that it lets in", "I-52", 2),
     of_shards("returned-tokens-kept", "a shard keeps the tokens that it says it has returned", "I-52", 2),
@@ -366,9 +370,9 @@ pub static PLANTS: [Plant; 139] = [
         "late-call-rings-too",
         "a call that comes late from a shard rings beside its repetition",
         "I-13",
-        1,
+        2,
     )
-    .within("--only shard-crash --busy"),
+    .within("--only shard-crash-at-invite --busy"),
     of_shards("shard-in-one-zone", "shards are founded without a look at zones", "healing", 3),
     of_shards("shard-stays-short", "a shard stays open though a node of it is gone", "healing", 2),
     plant("stalled-shard-awaited", "calls wait for a shard that does not answer", "I-55", 4)
@@ -388,7 +392,7 @@ pub static PLANTS: [Plant; 139] = [
     of_shards(
         "shard-log-not-given-again",
         "a shard's leader holds a follower to what it has forgotten",
-        "healing",
+        "openraft's assertion",
         853,
     ),
     of_shards(
@@ -397,6 +401,13 @@ pub static PLANTS: [Plant; 139] = [
         "I-8",
         1655,
     ),
+    plant(
+        "bye-into-the-old-connection",
+        "a callee's 2xx on another connection does not draw our BYE there",
+        "I-10",
+        142,
+    )
+    .within("--nodes 15"),
     plant("only-the-leader-carries", "mail waits for a shard's leader that is gone", "I-55", 3)
         .within("--only shard-crash --busy"),
 ];
