@@ -225,9 +225,13 @@ impl<'a> Site<'a> {
 
     fn fire_armed(&mut self) {
         for (place, nodes) in std::mem::take(&mut self.armed) {
-            let disk = nodes.first().and_then(|node| self.members.disk(*node));
-            if disk.is_some_and(|disk| disk.waiting(env::Lane::Log) > 0) {
-                self.met_all(place, self.plan.faults[place].kind, nodes);
+            let kind = self.plan.faults[place].kind;
+            let is_due = |node: &u64| match kind {
+                Kind::ShardCrashAtInvite => shards::lets_a_call_in(self, *node),
+                _ => self.members.disk(*node).is_some_and(|disk| disk.waiting(env::Lane::Log) > 0),
+            };
+            if nodes.first().is_some_and(is_due) {
+                self.met_all(place, kind, nodes);
             } else {
                 self.armed.push((place, nodes));
             }
@@ -314,7 +318,7 @@ impl<'a> Site<'a> {
             | Kind::DnsEmpty
             | Kind::DnsFlip
             | Kind::DnsNxdomain => self.unsettle(place, fault),
-            Kind::ShardSplit | Kind::ShardCrash | Kind::ShardMoved => {
+            Kind::ShardSplit | Kind::ShardCrash | Kind::ShardCrashAtInvite | Kind::ShardMoved => {
                 victims.into_iter().for_each(|node| shards::begin(self, place, fault, node))
             }
             // A torn write is what a crash leaves; what peers do follows from their plans.
@@ -392,7 +396,12 @@ impl<'a> Site<'a> {
             | Kind::Delay
             | Kind::Mtu
             | Kind::PeerCut => self.world.wire.set_weather(place, None),
-            Kind::Crash | Kind::CrashAtSync | Kind::CrashOfTwo | Kind::PowerCut | Kind::ShardCrash => {
+            Kind::Crash
+            | Kind::CrashAtSync
+            | Kind::CrashOfTwo
+            | Kind::PowerCut
+            | Kind::ShardCrash
+            | Kind::ShardCrashAtInvite => {
                 met.into_iter().for_each(|node| self.start(node));
             }
             Kind::ShortPause | Kind::LongPause => self.go_on(fault.kind, met, before.unwrap_or_default()),

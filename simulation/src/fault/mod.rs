@@ -120,6 +120,8 @@ pub enum Kind {
     ShardSplit,
     /// Most nodes of a shard die, with what it has borrowed.
     ShardCrash,
+    /// The same, between the write of an admission and its commit: nobody else has heard of the call, not even its caller.
+    ShardCrashAtInvite,
     /// A shard is closed, and another founded.
     ShardMoved,
     /// Callers give up while it rings.
@@ -142,12 +144,12 @@ use Kind::{
     Duplication, Flapping, ForcedRemoval, FsyncError, Glare, GuardDead, GuardMute, IdReused, Isolation,
     LateAnswer, LeaderDeposed, LimitLowered, LongPause, Loss, LostAck, MemberAdded, MemberRemoved, Mtu,
     OldProgram, OneWay, Overload, PeerCut, PowerCut, ReadError, Reapplication, Refusal, Reinvite, Reordering,
-    Restart, RollingUpgrade, ShardCrash, ShardMoved, ShardSplit, ShortPause, SlowDisk, SlowLink, TcpHalfOpen,
-    TcpReset, TornWrite, WrongRemoved,
+    Restart, RollingUpgrade, ShardCrash, ShardCrashAtInvite, ShardMoved, ShardSplit, ShortPause, SlowDisk,
+    SlowLink, TcpHalfOpen, TcpReset, TornWrite, WrongRemoved,
 };
 
 /// Each kind in its order, with its name and what it does.
-static CATALOGUE: [(Kind, &str, &str); 58] = [
+static CATALOGUE: [(Kind, &str, &str); 59] = [
     (Loss, "loss", "1-30 % of SIP datagrams are lost"),
     (Duplication, "duplication", "1-30 % of SIP datagrams come twice"),
     (Reordering, "reordering", "5-50 % of SIP datagrams are up to 200 ms late"),
@@ -207,6 +209,11 @@ static CATALOGUE: [(Kind, &str, &str); 58] = [
         "shard-crash",
         "most of a shard dies with its loans, maybe amid a write; back after 0.2-6 s",
     ),
+    (
+        ShardCrashAtInvite,
+        "shard-crash-at-invite",
+        "most of a shard dies as it lets a call in; back after 4-9 s",
+    ),
     (ShardMoved, "shard-moved", "a shard is closed while it has calls, and another founded"),
     (Cancel, "cancel", "callers give up while it rings, or as it is answered"),
     (LateAnswer, "late-answer", "callees answer a CANCEL by a 200 to the INVITE"),
@@ -242,6 +249,7 @@ impl Kind {
                 | CrashOfTwo
                 | PowerCut
                 | ShardCrash
+                | ShardCrashAtInvite
                 | ForcedRemoval
                 | DiskLost
                 | BitFlip
@@ -274,7 +282,7 @@ impl Kind {
 
     /// Whether it happens only where there are shards.
     pub const fn needs_shards(self) -> bool {
-        matches!(self, ShardSplit | ShardCrash | ShardMoved)
+        matches!(self, ShardSplit | ShardCrash | ShardCrashAtInvite | ShardMoved)
     }
 
     /// Its name.

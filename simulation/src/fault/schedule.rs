@@ -127,7 +127,7 @@ const fn weight(kind: Kind) -> u64 {
 /// How often a trouble comes again, at most.
 const fn repeats_max(kind: Kind) -> u64 {
     match kind {
-        Kind::Overload | Kind::Reapplication | Kind::PowerCut => 2,
+        Kind::Overload | Kind::Reapplication | Kind::PowerCut | Kind::ShardCrashAtInvite => 2,
         Kind::DiskWiped | Kind::IdReused | Kind::WrongRemoved | Kind::CopyRestored => 2,
         Kind::ClockDrift | Kind::DnsEmpty | Kind::DnsFlip | Kind::DnsNxdomain => 3,
         Kind::ShortPause | Kind::ClockJump | Kind::OldProgram | Kind::Restart => 8,
@@ -189,7 +189,9 @@ fn mistakes(plan: &Plan) -> Vec<Fault> {
 /// What goes wrong with shards, where there are any: of a chance of its own.
 fn of_shards(plan: &Plan) -> Vec<Fault> {
     let (mut rng, mut faults) = (Rng::from_u64(plan.seed ^ SHARDS), Vec::new());
-    for (kind, one_of) in [(Kind::ShardMoved, 2), (Kind::ShardSplit, 2), (Kind::ShardCrash, 4)] {
+    let kinds =
+        [(Kind::ShardMoved, 2), (Kind::ShardSplit, 2), (Kind::ShardCrash, 4), (Kind::ShardCrashAtInvite, 8)];
+    for (kind, one_of) in kinds {
         let fits = kind == Kind::ShardMoved || Mood::of(plan) != Mood::Orders;
         if plan.shard_size > 0 && fits && rng.below(one_of) == 0 {
             trouble(&mut rng, plan, kind, &mut faults);
@@ -215,6 +217,8 @@ const fn lasts_ms(kind: Kind) -> (u64, u64) {
         Kind::Isolation | Kind::OneWay => (100, 10_000),
         Kind::Crash | Kind::CrashAtSync | Kind::GuardDead | Kind::GuardMute => (200, 8_000),
         Kind::CrashOfTwo | Kind::ShardCrash | Kind::ShardSplit => (200, 6_000),
+        // For longer than a home waits for its calls, and than a caller takes to repeat its INVITE then.
+        Kind::ShardCrashAtInvite => (4_000, 9_000),
         Kind::PowerCut => (200, 5_000),
         Kind::ShortPause => (10, 200),
         Kind::LongPause => (250, 12_000),
@@ -238,8 +242,8 @@ fn who(kind: Kind, rng: &mut Rng, plan: &Plan) -> Who {
         Kind::PeerCut => Who::Peer(rng.below((plan.callers.len() + plan.callees.len()) as u64) as usize),
         Kind::LeaderDeposed => Who::Leader,
         Kind::ClockDrift => Who::Node(1 + rng.below(plan.nodes)),
-        // Guards matter where there are addresses.
-        Kind::GuardDead | Kind::GuardMute => Who::Holder,
+        // Guards matter where there are addresses, and calls come there.
+        Kind::GuardDead | Kind::GuardMute | Kind::ShardCrashAtInvite => Who::Holder,
         Kind::Isolation
         | Kind::OneWay
         | Kind::Flapping
@@ -297,7 +301,7 @@ fn amount(kind: Kind, rng: &mut Rng, plan: &Plan) -> i64 {
         // Hours either way, up to four weeks.
         Kind::ClockWrong => (within(2, 1_344) - 672) * 3_600_000,
         Kind::ClockDrift => within(0, 20_000) - 10_000,
-        Kind::ShardSplit | Kind::ShardCrash | Kind::LimitLowered => within(0, 3),
+        Kind::ShardSplit | Kind::ShardCrash | Kind::ShardCrashAtInvite | Kind::LimitLowered => within(0, 3),
         Kind::FsyncError | Kind::ReadError | Kind::GuardDead => within(0, 1),
         Kind::DnsEmpty | Kind::DnsFlip => within(0, plan.callees.len() as u64 - 1),
         _ => 0,

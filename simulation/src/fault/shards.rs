@@ -1,10 +1,12 @@
 //! What befalls the shard of a node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use call::NodeId;
 use cluster::Command;
 use cluster::shard::ShardCommand;
+use env::Clock as _;
 
 use super::{Fault, Kind, Site};
 use crate::Links;
@@ -18,13 +20,14 @@ pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u6
     };
     let Some((shard, mut inside)) = newest.and_then(|node| node.cluster().read(of_victim)) else { return };
     // The first node mostly leads, and the last one lags: a crash may leave either.
-    if fault.kind == Kind::ShardCrash && fault.amount & 2 != 0 {
+    let is_crash = matches!(fault.kind, Kind::ShardCrash | Kind::ShardCrashAtInvite);
+    if is_crash && fault.amount & 2 != 0 {
         inside.reverse();
     }
     inside.sort_by_key(|node| *node != victim);
-    if fault.kind == Kind::ShardCrash {
+    if is_crash {
         inside.truncate(inside.len() / 2 + 1);
-        if fault.amount & 1 != 0 {
+        if fault.amount & 1 != 0 || fault.kind == Kind::ShardCrashAtInvite {
             return site.armed.push((place, inside));
         }
         return site.met_all(place, fault.kind, inside);
@@ -42,6 +45,22 @@ pub(super) fn begin(site: &mut Site<'_>, place: usize, fault: &Fault, victim: u6
     turn(&site.world.links, &pairs, Links::cut);
     site.met.insert(place, pairs);
 }
+
+/// Whether a node was just called, and has written something to a shard's log that it has not applied.
+pub(super) fn lets_a_call_in(site: &Site<'_>, id: u64) -> bool {
+    let now = site.world.clock.now();
+    let Some(node) = site.members.alive().into_iter().find(|it| it.cluster().node().0 == id) else {
+        return false;
+    };
+    let mut lately = site.plan.calls.iter().filter(|call| call.at <= now && now.since(call.at) < ADMISSION);
+    let is_called = lately.any(|call| node.addresses().iter().any(|(_, at)| at.ip() == call.to));
+    let mut has_written = false;
+    node.cluster().shards().read(|_, (applied, durable), _| has_written |= durable > applied + 1);
+    is_called && has_written
+}
+
+/// A beat, and the way of an INVITE.
+const ADMISSION: Duration = Duration::from_millis(70);
 
 /// Cuts, or heals, the links between each two of these nodes.
 pub(super) fn turn(links: &Arc<Links>, pairs: &[u64], how: fn(&Arc<Links>, u64, u64)) {

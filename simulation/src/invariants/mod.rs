@@ -29,6 +29,7 @@ mod limits;
 mod lost;
 pub mod menus;
 mod minority;
+mod mute;
 mod offers;
 mod paid;
 mod promises;
@@ -94,6 +95,7 @@ pub use leases::NoLongLease;
 pub use limits::Limits;
 pub use lost::NothingLost;
 pub use minority::MuteMinority;
+pub use mute::MuteInShards;
 pub use offers::OneOffer;
 pub use paid::PaidFor;
 pub use promises::judge;
@@ -383,6 +385,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         all.push(Box::new(NothingUnlent::default()));
         all.push(Box::new(EqualShards::new(plan)));
         all.push(Box::new(NothingHeldUp::new(plan)));
+        all.push(Box::new(MuteInShards::default()));
     }
     // The polite are reached wherever they spoke from.
     if !plan.variety.manners.is_empty() {

@@ -1,0 +1,81 @@
+//! I-56: a node without a lease proposes nothing of its calls to a shard. The shard would commit it, and no peer would be told: a
+//! call would end without its BYE.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use call::NodeId;
+use machine::Instant;
+use node::NodeHandle;
+
+use super::{Invariant, View};
+
+/// I-56.
+#[derive(Debug, Default)]
+pub struct MuteInShards {
+    /// Nodes without a lease of which no call waits for a shard: how their last lease ended, and since when that is so.
+    quiet: BTreeMap<NodeId, (Option<Instant>, Instant)>,
+}
+
+/// A node without a lease.
+struct Mute {
+    node: NodeId,
+    spoke_until: Option<Instant>,
+    waits: bool,
+}
+
+impl MuteInShards {
+    /// Takes those that are mute now; gives one that has begun to wait for a shard.
+    fn see(&mut self, now: Instant, mute: Vec<Mute>) -> Option<NodeId> {
+        let (before, mut found) = (std::mem::take(&mut self.quiet), None);
+        for Mute { node, spoke_until, waits } in mute {
+            let since = before.get(&node).filter(|(until, _)| *until == spoke_until).map_or(now, |it| it.1);
+            if !waits {
+                self.quiet.insert(node, (spoke_until, since));
+            } else if now.since(since) > LAST_BEAT {
+                found = Some(node);
+            }
+        }
+        found
+    }
+}
+
+impl Invariant for MuteInShards {
+    fn clause(&self) -> &'static str {
+        "I-56 a node without a lease proposes nothing to a shard"
+    }
+
+    fn look(&mut self, view: &View<'_>) -> Option<String> {
+        let nodes = view.nodes.iter().map(NodeHandle::cluster);
+        let mute = nodes.filter(|it| view.up.contains(&it.node().0) && !it.may_speak()).map(|it| Mute {
+            node: it.node(),
+            spoke_until: it.speaks_until(),
+            waits: !it.shards().longest_wait().is_zero(),
+        });
+        let node = self.see(view.at, mute.collect())?;
+        Some(format!("a call of node {node} waits for its shard"))
+    }
+}
+
+/// What was proposed under the lease has been sent by then.
+const LAST_BEAT: Duration = Duration::from_millis(200);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn i56_a_wait_that_begins_long_after_the_last_lease_is_found() {
+        let at = |ms| Instant::ZERO + Duration::from_millis(ms);
+        for (ms, spoke_until, is_found) in [(1_201, 900, true), (1_200, 900, false), (1_201, 1_199, false)] {
+            let mute = |until, waits| vec![Mute { node: NodeId(1), spoke_until: Some(at(until)), waits }];
+            let mut invariant = MuteInShards::default();
+            assert_eq!(invariant.see(at(1_000), mute(900, false)), None);
+            assert_eq!(
+                invariant.see(at(ms), mute(spoke_until, true)).is_some(),
+                is_found,
+                "{ms} {spoke_until}"
+            );
+        }
+    }
+}
