@@ -13,6 +13,8 @@ use crate::sip_text::{SipText, Start};
 pub struct Sequence {
     effects: Arc<Effects>,
     legs: BTreeMap<(String, IpAddr), Leg>,
+    /// The tags under which a peer has answered INVITEs of one Call-ID, in their order.
+    answered: BTreeMap<(String, IpAddr), Vec<String>>,
 }
 
 /// What nodes have sent within a leg.
@@ -53,7 +55,18 @@ impl Leg {
 impl Sequence {
     /// Calls whose bytes the network has changed are left alone.
     pub fn new(effects: Arc<Effects>) -> Sequence {
-        Sequence { effects, legs: BTreeMap::new() }
+        Sequence { effects, legs: BTreeMap::new(), answered: BTreeMap::new() }
+    }
+
+    /// What tells a further dialog with a peer from the first; each has CSeqs of its own. A callee has one for a second place
+    /// (`peer::Manner::Fork`), and one where a name has led to it twice and it has answered both times.
+    fn dialog<'a>(&self, letter: &SipText<'a>, peer: IpAddr) -> &'a str {
+        if let Some((_, place)) = letter.to_tag.split_once('.') {
+            return place;
+        }
+        let tags = self.answered.get(&(letter.call_id.to_owned(), peer));
+        let mut further = tags.into_iter().flatten().filter(|tag| !tag.contains('.')).skip(1);
+        if further.any(|tag| tag == letter.to_tag) { letter.to_tag } else { "" }
     }
 }
 
@@ -63,12 +76,20 @@ impl Invariant for Sequence {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let letter = sent.letter.filter(|_| sent.life.node() != 0)?;
+        let letter = sent.letter?;
+        if sent.life.node() == 0 {
+            if letter.is_final_to_invite() == Some(200) {
+                let tags = self.answered.entry((letter.call_id.to_owned(), sent.from.ip())).or_default();
+                if !tags.iter().any(|tag| tag == letter.to_tag) {
+                    tags.push(letter.to_tag.to_owned());
+                }
+            }
+            return None;
+        }
         let Start::Request(method) = letter.start else { return None };
         let number = letter.number.filter(|number| !self.effects.is_forged(*number))?;
-        // A second place of a callee (`peer::Manner::Fork`) has a dialog of its own, with CSeqs of its own.
-        let place = letter.to_tag.split_once('.').map_or("", |(_, place)| place);
-        let leg = self.legs.entry((format!("{}{place}", letter.call_id), sent.to.ip())).or_default();
+        let dialog = self.dialog(&letter, sent.to.ip());
+        let leg = self.legs.entry((format!("{}{dialog}", letter.call_id), sent.to.ip())).or_default();
         leg.sends(&letter, method).map(|found| format!("call #{number}: {found}"))
     }
 }
