@@ -51,6 +51,7 @@ fn seeds_that_have_found_something_of_shards_find_it_no_more() {
         "401", // A successor dialled before its home's address had come, and never heard that a peer had left.
         "1064", // A call that only a shard knew came late, and its port was another call's by then.
         "1655", // The BYE of a callee that no gateway admits crossed ours, and got no answer.
+        "779", // A copy of an INVITE was challenged while its shard was down, and the call that the shard had let in rang too.
         "1790", // The last node of a shard had restarted, and brought a call without its last attempt.
         "588", // A name led to one callee twice, and it answered both: two dialogs, each with its own BYE.
     ];

@@ -40,6 +40,7 @@ impl Invites {
         Some(match &decided.limited {
             _ if decided.branch != key.branch => Outcome::Merged,
             Some(limited) => Outcome::Limited(limited.clone()),
+            None if decided.refused == Some(CHALLENGED) => Outcome::Replayed,
             None => decided.refused.map_or(Outcome::Duplicate(decided.call), Outcome::Refused),
         })
     }
@@ -60,6 +61,12 @@ impl Invites {
             decided.refused = refused;
         }
         self.leaving.push_back((now + LINGER, key.dialog));
+    }
+
+    /// Its caller is asked for other credentials, and so is each copy.
+    pub(super) fn challenge(&mut self, key: &InviteKey, call: CallId, now: ClusterTime) {
+        self.decide(key, call, None);
+        self.finish(key, Some(CHALLENGED), now);
     }
 
     /// Forgets what is due.
@@ -87,6 +94,8 @@ impl Invites {
     }
 }
 
+/// No call ends so: a callee's challenge reaches the caller as 403.
+const CHALLENGED: u16 = 407;
 /// 64·T1 (RFC 3261 §17.1.1.1): no retransmission comes later.
 const LINGER: Duration = Duration::from_secs(32);
 

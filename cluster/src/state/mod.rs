@@ -57,7 +57,7 @@ pub use snapshot::SnapshotError;
 
 /// The newest meaning of commands that this program knows: what [`State::apply_version`] may become. A change
 /// of what a command does branches on the state's version and raises this one.
-pub const APPLY_VERSION: u32 = 12;
+pub const APPLY_VERSION: u32 = 13;
 
 /// The first version in which a refused INVITE leaves room for another of the same Call-ID and CSeq, and an attempt that no
 /// other follows has its own end.

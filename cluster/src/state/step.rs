@@ -9,11 +9,14 @@ use call::{
 use machine::museum::planted;
 use trunk::{Direction, Name, Rated, Scope, Side, Slot};
 
-use super::escrow::Escrow;
+use super::escrow::{Escrow, borrower};
 use super::ledger::Ledger;
 use super::windows::Windows;
 use super::{Delta, LiveCall, State, digest, slots};
 use crate::shard::tokens_for;
+
+/// The version of `apply` from which a challenge can be on record.
+const CHALLENGES_SINCE: u32 = 13;
 
 /// One command of one call, on its way through the state.
 pub(super) struct Step<'a> {
@@ -103,6 +106,9 @@ impl Step<'_> {
         let replayed = admit.proof.as_ref().is_some_and(|proof| !self.state.take_proof(proof));
         // An emergency call is put through (I-27), perhaps long before it could be recorded.
         if replayed && !admit.emergency {
+            if self.may_come_from_a_shard(admit) && !planted("challenged-call-rings") {
+                self.state.invites.challenge(&admit.key, self.call, self.state.time);
+            }
             return call::Outcome::Replayed;
         }
         let decided =
@@ -132,6 +138,14 @@ impl Step<'_> {
         self.state.calls.insert(self.call, record);
         Escrow { state: self.state, deltas: self.deltas }.lend_for(self.node, admit);
         call::Outcome::Target(target)
+    }
+
+    /// Whether a shard that does not answer may have let this very INVITE in, for the home's last holder. Its caller goes on with
+    /// another now, so that call must not ring when it comes.
+    fn may_come_from_a_shard(&self, admit: &Admit) -> bool {
+        self.state.apply_version >= CHALLENGES_SINCE
+            && self.state.shards.claimed_at(self.home).is_some()
+            && admit.proof.is_some_and(|proof| borrower(self.state, &proof).is_some())
     }
 
     /// The first target for which everything is free, or the limit that says no.

@@ -4,7 +4,7 @@
 use super::Plant;
 
 /// All of them, by what they break: promises, homes and leases, replication, limits, records, dialogs.
-pub static PLANTS: [Plant; 140] = [
+pub static PLANTS: [Plant; 141] = [
     plant("answer-before-commit", "the caller hears 200 before the answer is committed", "I-9", 1),
     plant("ack-before-commit", "the callee's 2xx is acknowledged before the answer is committed", "I-9", 2),
     plant("trying-before-admission", "the caller hears 100 before its call is admitted", "I-9", 1),
@@ -408,6 +408,12 @@ pub static PLANTS: [Plant; 140] = [
         142,
     )
     .within("--nodes 15"),
+    of_shards(
+        "challenged-call-rings",
+        "a late call rings though its caller was challenged anew",
+        "I-13",
+        779,
+    ),
     plant("only-the-leader-carries", "mail waits for a shard's leader that is gone", "I-55", 3)
         .within("--only shard-crash --busy"),
 ];
