@@ -94,7 +94,7 @@ impl Invites {
     }
 }
 
-/// No call ends so: a callee's challenge reaches the caller as 403.
+/// A refusal that policy has given this status counts as one, too: a copy that could be let in by now is challenged.
 const CHALLENGED: u16 = 407;
 /// 64·T1 (RFC 3261 §17.1.1.1): no retransmission comes later.
 const LINGER: Duration = Duration::from_secs(32);
