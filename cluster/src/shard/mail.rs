@@ -179,8 +179,11 @@ impl<T: Clone> Post<T> {
     }
 }
 
-/// Letters in a parcel, and calls that are fetched at once.
+/// Letters in a parcel.
 pub(super) const PARCEL_MAX: usize = 512;
+/// Whole records in a parcel, and calls that are fetched at once: about 256 KiB. Heartbeats and other calls wait while the leader
+/// sends them to every node, and a parcel that takes long is carried a second time.
+pub(super) const RECORDS_MAX: usize = 128;
 
 #[cfg(test)]
 mod tests {

@@ -9,7 +9,7 @@ use env::Task;
 use machine::Instant;
 use machine::museum::planted;
 
-use super::mail::PARCEL_MAX;
+use super::mail::RECORDS_MAX;
 use super::member::{Member, lock};
 use super::router::Router;
 use super::upkeep::{EarlyFrames, Upkeep};
@@ -278,7 +278,7 @@ impl Shards {
     /// Takes the calls of a home to the main group while they go on, so that its next holder need not wait for them.
     pub async fn gather(&self, home: HomeId) {
         for member in self.members() {
-            while lock(&self.router).fetch_some(&member, Some(home), PARCEL_MAX) == PARCEL_MAX {
+            while lock(&self.router).fetch_some(&member, Some(home), RECORDS_MAX) == RECORDS_MAX {
                 self.main.proposer.ask(Command::Tick).await;
             }
         }

@@ -14,6 +14,7 @@ use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 use trunk::Scope;
 
+use super::mail::RECORDS_MAX;
 use super::{Admitted, News, Nonce, Order, Parcel, Post, ShardId, Whole};
 use crate::command::{Batch, Command, Outcome, Stamped, Verdict};
 use crate::sections;
@@ -69,7 +70,12 @@ impl ShardState {
 
     /// What it has to tell a main group that has read so many letters.
     pub fn news(&self, after: u64) -> Parcel<News> {
-        self.post.parcel(after)
+        let mut parcel = self.post.parcel(after);
+        let mut records = (0..).zip(&parcel.letters).filter(|(_, it)| matches!(it, News::HandedOver(_)));
+        if let Some((first_left, _)) = records.nth(RECORDS_MAX) {
+            parcel.letters.truncate(first_left);
+        }
+        parcel
     }
 
     /// Whether a batch was applied.

@@ -9,7 +9,7 @@ use machine::museum::planted;
 
 use super::courier::Courier;
 use super::elector::{Elector, Sight};
-use super::mail::PARCEL_MAX;
+use super::mail::RECORDS_MAX;
 use super::member::{Member, lock};
 use super::router::Router;
 use super::{BEAT, MainGroup, ShardCommand, ShardId, Whole, files};
@@ -155,7 +155,7 @@ impl Upkeep {
         let live = self.main.replica.read(State::live);
         let is_wanted = |call| matches!(live.get(call), Some(LiveCall::Outlined(it)) if self.main.replica.read(|state| is_orphan(state, it)));
         let known = member.last_records().into_values();
-        let orphans: Vec<_> = known.filter(|it| is_wanted(it.id)).take(PARCEL_MAX).map(Whole).collect();
+        let orphans: Vec<_> = known.filter(|it| is_wanted(it.id)).take(RECORDS_MAX).map(Whole).collect();
         if !orphans.is_empty() {
             return self.main.tell(ShardCommand::Fetch(orphans));
         }

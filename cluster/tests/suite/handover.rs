@@ -1,8 +1,9 @@
 //! The main group's state and a shard's, with the mail carried by hand: what crosses on the way, and what is stored.
 
-use call::{CallCommand, Change, Count, Mark, NodeId, Outcome as Said, Side};
+use call::{Admit, CallCommand, Change, Count, Mark, NodeId, Outcome as Said, Side};
 use cluster::shard::{ShardCommand, ShardId, ShardState, Whole};
 use cluster::{Command, Outcome, State, Verdict};
+use machine::ClusterTime;
 use trunk::Scope;
 
 use crate::support::{Bench, admit, confirm, end, gateway, name, trunk};
@@ -131,6 +132,42 @@ fn a_call_that_is_handed_over_after_its_invite_came_again_does_not_ring_too() {
     pair.carry();
     let records: Vec<_> = pair.main.state.cdrs().map(|(_, it)| (it.id, it.sip_status)).collect();
     assert_eq!((records, pair.counts()), (vec![(late, 482)], (2, 3, 1, 0)));
+}
+
+#[test]
+fn from_version_13_a_call_whose_caller_was_challenged_anew_does_not_ring_when_it_is_handed_over() {
+    for (version, status) in [(12, None), (13, Some(482))] {
+        let mut pair = Pair::new();
+        let proof = Some(auth::Use { issued: ClusterTime(pair.main.time), salt: SHARD.salt(5), nc: 1 });
+        let invite = || CallCommand::Admit(Admit { proof, ..admit(9, "t", &["g"]) }.into());
+        let late = pair.main.id(2);
+        assert_eq!(pair.call(2, invite()), Outcome::Call(Said::Target(0)));
+        pair.main.supports = version;
+        pair.main.boot(2);
+        assert_eq!(pair.main.apply(vec![Command::RaiseVersion(version)]), [Outcome::Done]);
+        assert_eq!(pair.main.call(1, invite()), Said::Replayed, "the shard has the nonce");
+        pair.order();
+        pair.carry();
+        let ended = pair.main.state.cdrs().find(|(_, it)| it.id == late).map(|(_, it)| it.sip_status);
+        assert_eq!((ended, pair.main.state.call(late).is_some()), (status, status.is_none()), "{version}");
+    }
+}
+
+#[test]
+fn a_dead_nodes_calls_come_128_at_a_time_and_its_home_waits_for_the_last() {
+    let mut pair = Pair::new();
+    for number in 2..302 {
+        assert_eq!(pair.call(number, asks(number)), Outcome::Call(Said::Target(0)));
+        pair.carry();
+    }
+    pair.main.boot(2);
+    pair.order();
+    for (left, is_awaited) in [(172, true), (44, true), (0, false)] {
+        pair.carry();
+        let shards = pair.main.state.shards();
+        let seen = (shards.get(SHARD).unwrap().calls, shards.claimed_at(pair.main.home).is_some());
+        assert_eq!(seen, (left, is_awaited));
+    }
 }
 
 #[test]

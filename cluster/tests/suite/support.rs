@@ -323,6 +323,8 @@ pub fn end(status: u16, at: i64) -> CallCommand {
 
 /// A state with one booted node, driven batch by batch.
 pub struct Bench {
+    /// Which version of commands its next life knows.
+    pub supports: u32,
     pub state: State,
     pub seq: u64,
     pub time: u64,
@@ -336,6 +338,7 @@ impl Bench {
     pub fn new() -> Bench {
         let mut bench = Bench {
             state: State::default(),
+            supports: 10,
             seq: 0,
             time: 1_000_000,
             incarnation: Incarnation(0),
@@ -352,7 +355,7 @@ impl Bench {
             nonce,
             name: "a".to_owned(),
             homes: vec![name("a")],
-            supports: 10,
+            supports: self.supports,
             ..cluster::Boot::default()
         };
         (self.incarnation, self.seq) = (Incarnation(0), 0);
