@@ -122,6 +122,15 @@ fn a_seed_is_one_world_in_any_process_and_another_seed_another() {
 }
 
 #[test]
+fn a_reader_that_has_gone_is_no_failure() {
+    for words in [&["faults"][..], &["plants"], &["plan", "--seed", "1"]] {
+        let (_, pipe) = std::io::pipe().expect("a pipe");
+        let ended = Command::new(env!("CARGO_BIN_EXE_banyan-sim")).args(words).stdout(pipe).status();
+        assert_eq!(ended.expect("the program runs").code(), Some(0), "{words:?}");
+    }
+}
+
+#[test]
 fn what_the_command_line_can_do_and_what_not_shows_in_the_exit_code() {
     let code = |words: &[&str]| {
         let run = Command::new(env!("CARGO_BIN_EXE_banyan-sim")).args(words).output();

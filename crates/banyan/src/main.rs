@@ -82,7 +82,9 @@ fn run(cli: Cli) -> Result {
             Ok(())
         }
         Command::Completions { shell } => {
-            clap_complete::generate(shell, &mut Cli::command(), "banyan", &mut std::io::stdout());
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "banyan", &mut script);
+            output::say(&String::from_utf8_lossy(&script));
             Ok(())
         }
         Command::Manual { folder } => clap_mangen::generate_to(Cli::command(), folder)

@@ -29,7 +29,7 @@ pub fn check(files: &[PathBuf]) -> Result {
     for problem in &checked.problems {
         match problem.severity {
             Severity::Error => eprintln!("{problem}"),
-            Severity::Warning => println!("{problem}"),
+            Severity::Warning => say(&problem.to_string()),
         }
     }
     if checked.has_errors() {

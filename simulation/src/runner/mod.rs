@@ -13,6 +13,8 @@ mod sweep;
 
 use std::process::ExitCode;
 
+use anstream::{print, println};
+
 use crate::fault::Kind;
 use crate::{Plan, Run, interpose};
 

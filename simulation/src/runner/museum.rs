@@ -4,6 +4,7 @@
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
+use anstream::println;
 use machine::museum::{self, PLANTS, Plant};
 
 use super::arguments::Arguments;

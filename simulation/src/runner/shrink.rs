@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
+use anstream::println;
+
 use super::arguments::cut_words;
 use super::report;
 use super::sweep::ran;

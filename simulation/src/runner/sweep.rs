@@ -7,6 +7,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitCode, Stdio};
 
+use anstream::println;
+
 use super::arguments::{Arguments, cut_words};
 use super::report;
 use crate::Cut;

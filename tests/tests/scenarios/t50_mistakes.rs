@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::net::UdpSocket;
+use std::process::Command;
 use std::time::Duration;
 
-use tests::node::Node;
+use tests::node::{Node, binary};
 use tests::resources::office_and_carrier;
 use tests::sipp::Transport;
 
@@ -60,6 +61,21 @@ fn t50_a_wrong_resource_file_applies_nothing_and_exits_2() {
     fs::write(&path, good).expect("the file is written");
     assert_eq!(node.banyan(["apply", "-f", &file]).status.code(), Some(0));
     assert_eq!(node.get("gateways", &[]).len(), 2);
+}
+
+#[test]
+fn t50_a_reader_that_has_gone_is_no_failure() {
+    let node = Node::new();
+    // Its credit limits nothing, which is worth a warning.
+    let file = "[[tenant]]\nname = \"a\"\ncredit = \"10\"\n\n[[trunk]]\nname = \"t\"\ntenant = \"a\"\n\
+                caller_ids = [\"+31201234567\"]\naccess = { networks = [\"192.0.2.0/24\"], auth = [\"address\"] }\n";
+    fs::write(node.dir().join("a.toml"), file).expect("a file");
+    assert!(String::from_utf8_lossy(&node.banyan(["check", "a.toml"]).stdout).contains("warning"));
+    for words in [["check", "a.toml"], ["completions", "bash"], ["config", "init"]] {
+        let (_, pipe) = std::io::pipe().expect("a pipe");
+        let ended = Command::new(binary()).args(words).current_dir(node.dir()).stdout(pipe).status();
+        assert_eq!(ended.expect("the program runs").code(), Some(0), "{words:?}");
+    }
 }
 
 #[test]
