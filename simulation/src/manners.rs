@@ -6,7 +6,7 @@ use std::fmt;
 use machine::Rng;
 use peer::{Manner, Manners};
 
-/// Of a hundred rude worlds so many have a manner.
+/// Of a hundred rude worlds so many have a manner. Slow callees are had by their name only.
 const SHARES: [(Manner, u64); 17] = [
     (Manner::Reliable, 35),
     (Manner::EarlyAnswer, 20),

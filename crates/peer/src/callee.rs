@@ -171,11 +171,12 @@ impl Callee {
         self.offer = self.session.read_offer(&self.invite);
         self.session.theirs = self.offer.clone();
         self.invite.body = Vec::new();
-        if self.plan.ring_after >= QUICK {
+        let is_slow = self.plan.manners.has(Manner::Slow);
+        if self.plan.ring_after >= QUICK && !is_slow {
             // RFC 3261 §8.2.6.1: a 100 where the answer takes longer than 200 ms.
             self.say(100, None);
         }
-        self.timers.set(Timer::Ring, now + self.plan.ring_after);
+        self.timers.set(Timer::Ring, now + if is_slow { SLOW } else { self.plan.ring_after });
         self.handle_timeout(now);
     }
 
@@ -535,5 +536,7 @@ const TURNS_MAX: u32 = 6;
 const BESIDE_AFTER: std::time::Duration = std::time::Duration::from_millis(20);
 /// How long an UPDATE that met another, or came too soon, waits (RFC 3261 §14.1: up to 2 s).
 const UPDATE_AGAIN: std::time::Duration = std::time::Duration::from_millis(700);
+/// For so long a slow callee says nothing.
+const SLOW: std::time::Duration = std::time::Duration::from_secs(1);
 /// An answer within this needs no 100 (RFC 3261 §17.2.1).
 const QUICK: std::time::Duration = std::time::Duration::from_millis(200);

@@ -41,16 +41,18 @@ pub enum Manner {
     SameVersion,
     /// A caller spells the number as people do.
     Number,
+    /// A callee says no 100, against RFC 3261 §17.2.1, and rings late. Its caller can't tell whether it has heard.
+    Slow,
 }
 
 use Manner::{
     Challenge, Contact, EarlyAnswer, Fork, LateOffer, Lines, Number, Ping, PlainAnswer, Port, Reliable,
-    Route, SameVersion, Streams, StrictRoute, Update, ZeroHold,
+    Route, SameVersion, Slow, Streams, StrictRoute, Update, ZeroHold,
 };
 
 impl Manner {
     /// All of them.
-    pub const ALL: [Manner; 17] = [
+    pub const ALL: [Manner; 18] = [
         Reliable,
         EarlyAnswer,
         PlainAnswer,
@@ -68,6 +70,7 @@ impl Manner {
         ZeroHold,
         SameVersion,
         Number,
+        Slow,
     ];
 
     /// Its name, and what it is, in words.
@@ -90,6 +93,7 @@ impl Manner {
             ZeroHold => ("zero-hold", "callers hold by the address 0.0.0.0, and go on"),
             SameVersion => ("same-version", "callers hold and go on under one o= version"),
             Number => ("number", "callers spell numbers as people do"),
+            Slow => ("slow", "callees say nothing for a second, and then ring"),
         }
     }
 

@@ -124,6 +124,23 @@ fn two_ends_with_any_manner_complete_their_calls_and_hear_each_other() {
 }
 
 #[test]
+fn a_slow_callee_says_nothing_for_a_second() {
+    let (mut caller, mut callee) =
+        (end(CALLER, Manners::default()), end(CALLEE, Manners::of([Manner::Slow])));
+    let at = |ms| Instant::ZERO + Duration::from_millis(ms);
+    for _ in 0..CALLS {
+        let (uri, flow) = (format!("sip:+31201234567@{CALLEE}"), Flow::Datagram(callee.at));
+        caller.agent.place(at(0), at(0), Destination { flow, uri, user: "alice".into() });
+    }
+    for (_, bytes) in caller.turn(at(0)) {
+        callee.agent.receive(at(0), Flow::Datagram(caller.at), &bytes);
+    }
+    let [quick, _, waiting, slow] = [0, 998, 999, 1_000].map(|ms| callee.turn(at(ms)).len());
+    assert!(slow > 0 && waiting == 0, "{waiting} before the second is over, {slow} then");
+    assert_eq!(quick + slow, CALLS as usize, "each rings once, and none says 100");
+}
+
+#[test]
 fn all_manners_at_once_agree_as_well() {
     for end in run(&tame().collect::<Vec<_>>()) {
         assert!(

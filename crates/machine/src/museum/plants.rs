@@ -132,7 +132,8 @@ pub static PLANTS: [Plant; 141] = [
         "signalwire/freeswitch#2403",
         24,
     ),
-    plant("deadlines-while-mute", "a callee's time runs out while nobody can hear it", "I-41", 520),
+    plant("deadlines-while-mute", "a callee's time runs out while nobody can hear it", "I-41", 147)
+        .within("--busy --manner slow --faults 55"),
     plant("left-unasked", "a successor does not ask a peer over TCP whether it is still there", "I-8", 140)
         .within("--busy"),
     plant("branch-drawn-anew", "a successor's copy of the INVITE has another branch", "I-41", 2),
