@@ -336,12 +336,15 @@ fn packets_until_heard(world: &World, from: &UdpSocket) -> usize {
         .expect("heard in the end")
 }
 
-/// A second of media, so that the caller's socket is tied to it.
+/// A second of media, so that the caller's socket is tied to it. Both speak in turn: else the thread could take all of one side's
+/// packets for a backlog, and never look at the clock.
 fn talk(world: &World) {
     for sequence in 0..50 {
         world.clock.0.fetch_add(20_000_000, Ordering::SeqCst);
         world.caller.rtp.send_to(&rtp(sequence), world.entry.ingress.local).expect("send");
         assert_eq!(receive(&world.callee.rtp).0, rtp(sequence));
+        world.callee.rtp.send_to(&rtp(sequence), world.entry.egress.local).expect("send");
+        assert_eq!(receive(&world.caller.rtp).0, rtp(sequence));
     }
 }
 
