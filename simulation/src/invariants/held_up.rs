@@ -1,13 +1,12 @@
 //! I-55: a shard that does not answer holds nothing up. Calls go on without it, and what it has decided reaches the main group.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use call::NodeId;
 use cluster::shard::ShardId;
-use machine::Instant;
 use node::NodeHandle;
 
+use super::lasting::Lasting;
 use super::{Invariant, View};
 use crate::plan::Plan;
 use crate::world::DETECT;
@@ -29,23 +28,11 @@ enum Wait {
     News(NodeId, ShardId, u64),
 }
 
-/// Since when things have been seen at every look.
-#[derive(Debug)]
-struct Lasting<T>(BTreeMap<T, Instant>);
-
-impl<T: Copy + Ord> Lasting<T> {
-    /// Takes what is seen now; gives one that has lasted for too long.
-    fn see(&mut self, now: Instant, seen: Vec<T>) -> Option<T> {
-        self.0 = seen.into_iter().map(|it| (it, self.0.get(&it).copied().unwrap_or(now))).collect();
-        self.0.iter().find(|(_, since)| now.since(**since) > PATIENCE).map(|(it, _)| *it)
-    }
-}
-
 impl NothingHeldUp {
     /// In a run of this plan.
     pub fn new(plan: &Plan) -> NothingHeldUp {
         let is_main_well = plan.faults.iter().all(|fault| fault.kind.needs_shards());
-        NothingHeldUp { is_main_well, waiting: Lasting(BTreeMap::new()) }
+        NothingHeldUp { is_main_well, waiting: Lasting::new(PATIENCE) }
     }
 }
 
@@ -82,12 +69,14 @@ const PATIENCE: Duration = Duration::from_millis(1_500);
 
 #[cfg(test)]
 mod tests {
+    use machine::Instant;
+
     use super::*;
 
     #[test]
     fn i55_what_is_seen_at_every_look_for_long_is_found_and_a_break_begins_anew() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut lasting = Lasting(BTreeMap::new());
+        let mut lasting = Lasting::new(PATIENCE);
         assert_eq!(lasting.see(at(0), vec!['a', 'b']), None);
         assert_eq!(lasting.see(at(800), vec!['b']), None);
         assert_eq!(lasting.see(at(1_500), vec!['a', 'b']), None);

@@ -3,6 +3,7 @@
 
 mod acknowledged;
 mod alike;
+mod awaited;
 mod billing;
 mod bindings;
 mod cdrs;
@@ -22,6 +23,7 @@ mod held_up;
 mod hops;
 mod insides;
 mod interfaces;
+mod lasting;
 mod leaders;
 mod leases;
 pub mod left;
@@ -71,6 +73,7 @@ use crate::world::World;
 
 pub use acknowledged::Acknowledged;
 pub use alike::ServeAlike;
+pub use awaited::CallsAwaited;
 pub use billing::NoNegativeBill;
 pub use bindings::Bound;
 pub use cdrs::OneCdrPerCall;
@@ -386,6 +389,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         all.push(Box::new(EqualShards::new(plan)));
         all.push(Box::new(NothingHeldUp::new(plan)));
         all.push(Box::new(MuteInShards::default()));
+        all.push(Box::new(CallsAwaited::default()));
     }
     // The polite are reached wherever they spoke from.
     if !plan.variety.manners.is_empty() {
