@@ -381,7 +381,7 @@ pub static PLANTS: [Plant; 141] = [
     plant("fetched-before-the-news", "a call goes to the main group before that has heard of it", "I-8", 1)
         .within("--only shard-moved --busy"),
     of_shards("shard-keeps-its-leader", "nobody succeeds the leader of a shard", "healing", 4),
-    plant("home-opened-early", "a home is opened before its calls have come from their shard", "I-13", 4)
+    plant("home-opened-early", "a home is opened before its calls have come from their shard", "I-57", 4)
         .within("--only shard-crash --busy"),
     of_shards("no-ports-spared", "a new call gets the port of one that only a shard knows", "I-37", 1064),
     of_shards(
