@@ -1,7 +1,11 @@
 //! I-57: a floating home stays shut while its calls are on their way from a shard, until its patience is over. What peers say of
 //! those calls would be dropped there, and over a stream nobody repeats it.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
 use call::{HomeId, NodeId};
+use machine::{ClusterTime, Instant};
 use node::NodeHandle;
 
 use super::lasting::Lasting;
@@ -13,11 +17,13 @@ use crate::world::DETECT;
 pub struct CallsAwaited {
     /// For a moment a node may still be leaving a home that it is given anew.
     open: Lasting<(NodeId, HomeId)>,
+    /// When each wait began. A node's reckoning of the time goes back when it applies an old batch late.
+    first_seen: BTreeMap<(HomeId, ClusterTime), Instant>,
 }
 
 impl Default for CallsAwaited {
     fn default() -> CallsAwaited {
-        CallsAwaited { open: Lasting::new(DETECT) }
+        CallsAwaited { open: Lasting::new(DETECT), first_seen: BTreeMap::new() }
     }
 }
 
@@ -27,22 +33,30 @@ impl Invariant for CallsAwaited {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        let up = view.nodes.iter().filter(|it| view.up.contains(&it.cluster().node().0));
-        let (node, home) = self.open.see(view.at, up.flat_map(opened_early).collect())?;
+        let mut early = Vec::new();
+        for handle in view.nodes.iter().filter(|it| view.up.contains(&it.cluster().node().0)) {
+            for (home, claimed_at, address) in awaiting(handle) {
+                let since = *self.first_seen.entry((home, claimed_at)).or_insert(view.at);
+                let is_open = handle.addresses().iter().any(|(_, at)| at.ip() == address);
+                if is_open && view.at.since(since) < DETECT * PATIENCE {
+                    early.push((handle.cluster().node(), home));
+                }
+            }
+        }
+        let (node, home) = self.open.see(view.at, early)?;
         Some(format!("node {node} has opened home {}", home.0))
     }
 }
 
-/// The homes that a node has open though they should wait.
-fn opened_early(handle: &NodeHandle) -> Vec<(NodeId, HomeId)> {
+/// The homes of a node that should wait, by its own reckoning: since when, and at which address.
+fn awaiting(handle: &NodeHandle) -> Vec<(HomeId, ClusterTime, IpAddr)> {
     let (node, now) = (handle.cluster().node(), handle.cluster().time());
-    let mut awaiting: Vec<_> = handle.cluster().read(|state| {
-        let is_young = |id| state.shards().claimed_at(id).is_some_and(|at| now.since(at) < DETECT * PATIENCE);
-        let homes = state.homes().filter(|(id, home)| home.holder == Some(node) && is_young(*id));
-        homes.filter_map(|(id, home)| Some((id, home.floating()?.address))).collect()
-    });
-    awaiting.retain(|(_, address)| handle.addresses().iter().any(|(_, at)| at.ip() == *address));
-    awaiting.into_iter().map(|(home, _)| (node, home)).collect()
+    handle.cluster().read(|state| {
+        let held = state.homes().filter(|(_, home)| home.holder == Some(node));
+        let claimed = held
+            .filter_map(|(id, home)| Some((id, state.shards().claimed_at(id)?, home.floating()?.address)));
+        claimed.filter(|(_, at, _)| now.since(*at) < DETECT * PATIENCE).collect()
+    })
 }
 
 /// So many times `cluster.detect` (docs/internals/shards.md).
