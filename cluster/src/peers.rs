@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use env::Peer;
+use machine::museum::planted;
 
 use crate::cluster::Seams;
 use crate::raft::{Leader, Raft};
@@ -32,6 +33,9 @@ impl Peers {
 
     /// Looks whether the leader can be reached. A voter that finds no majority for an election goes on naming the last one.
     pub(crate) async fn watch(self: Arc<Self>) {
+        if planted("unknown-leader-refused") {
+            return;
+        }
         let Some(frames) = &self.seams.frames else { return };
         loop {
             self.seams.spawn.sleep_until(self.seams.clock.now().next_beat(LOOK_EVERY)).await;

@@ -29,6 +29,7 @@ mod relay;
 pub mod runner;
 mod scenario;
 pub mod sip_text;
+pub mod stored;
 mod streams;
 pub mod talk;
 mod threads;

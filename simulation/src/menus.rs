@@ -10,7 +10,6 @@ use machine::{Instant, Rng};
 use trunk::{FalloutVia, Flow, FlowValue, Name, Number, Resource, TargetSpec, Trunk};
 
 use crate::plan::Plan;
-use crate::prepaid::has_found_something;
 use crate::sip_text::PREFIX;
 use crate::time::VirtualClock;
 
@@ -21,7 +20,7 @@ pub const KEY: Duration = Duration::from_millis(800);
 
 /// Whether the world of a seed has a menu. Drawn from a chance of its own.
 pub fn of(seed: u64) -> bool {
-    Rng::from_u64(seed ^ SALT).below(10) == 0 && !has_found_something(seed)
+    Rng::from_u64(seed ^ SALT).below(10) == 0
 }
 
 /// Whether a call of such a world is for the menu.

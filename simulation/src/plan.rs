@@ -21,10 +21,13 @@ use crate::sip_text::PREFIX;
 use crate::variety::{Homes, Variety};
 
 /// What a run sets out to do.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub struct Plan {
     /// The seed.
     pub seed: u64,
+    /// Selects other latencies, disk times and random numbers of the nodes; the peers decide as before. 0 in drawn plans.
+    pub timing: u64,
     /// How many nodes found the cluster.
     pub nodes: u64,
     /// How many threads of each node carry calls.
@@ -34,16 +37,21 @@ pub struct Plan {
     /// How many floating homes there are.
     pub homes: u8,
     /// How the callers behave, each at its own address.
+    #[serde(with = "crate::stored::mixes")]
     pub callers: Vec<Mix>,
     /// How the callees behave, each at its own address.
+    #[serde(with = "crate::stored::mixes")]
     pub callees: Vec<Mix>,
     /// How many calls the trunk may carry.
     pub limit: u32,
     /// The calls, by the time of their placing.
+    #[serde(with = "crate::stored::lines")]
     pub calls: Vec<Placed>,
     /// When no call is placed any more.
+    #[serde(with = "crate::stored::text")]
     pub calm: Instant,
     /// What goes wrong.
+    #[serde(with = "crate::stored::lines")]
     pub faults: Vec<Fault>,
     /// What sort of world it is.
     pub variety: Variety,
@@ -73,8 +81,10 @@ pub struct Placed {
 }
 
 /// What is left out of a run, to make a failure smaller.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Cut {
+    /// The stored plan that takes the place of a drawn one, with its name or path. The seed then varies only its timing.
+    pub stored: Option<(String, Box<Plan>)>,
     /// Only these faults, by their places.
     pub faults: Option<BTreeSet<usize>>,
     /// Only so many calls.
@@ -101,6 +111,29 @@ pub const CALM: Instant = Instant::from_nanos(19_000_000_000);
 impl Plan {
     /// The plan that follows from a seed, without what is cut out of it.
     pub fn of(seed: u64, cut: &Cut) -> Plan {
+        let mut plan = match &cut.stored {
+            Some((_, stored)) => stored.retimed(seed),
+            None => Plan::draw(seed, cut),
+        };
+        plan.cut(cut);
+        plan
+    }
+
+    /// The same plan with another timing, and faults up to 100 ms earlier or later. Seed 0 changes nothing.
+    fn retimed(&self, seed: u64) -> Plan {
+        let mut plan = Plan { timing: self.timing.wrapping_add(seed), ..self.clone() };
+        let mut rng = Rng::from_u64(seed ^ SALT);
+        let reach = SHIFTS[(seed % 3) as usize];
+        for fault in plan.faults.iter_mut().filter(|it| it.from >= FIRST && it.kind != Kind::Overload) {
+            let lasting = fault.until.since(fault.from);
+            let shift = Duration::from_micros(rng.below(2 * reach.as_micros() as u64 + 1));
+            fault.from = (fault.from + shift - reach).max(FIRST).min(self.calm);
+            fault.until = (fault.from + lasting).min(self.calm);
+        }
+        plan
+    }
+
+    fn draw(seed: u64, cut: &Cut) -> Plan {
         let mut rng = Rng::from_u64(seed ^ SALT);
         let nodes = nodes(seed, cut, &mut rng);
         let homes = 1 + rng.below(4) as u8;
@@ -110,7 +143,7 @@ impl Plan {
         let limit = if rng.below(3) == 0 { 2 + rng.below(8) as u32 } else { 1_000 };
         let mut variety = Variety::of(seed);
         cut.manner.into_iter().for_each(|choice| variety.choose(choice, seed));
-        let mut planned = Plan { homes, callers, callees, limit, variety, ..Plan::empty(seed) };
+        let mut planned = Plan { homes, callers, callees, limit, variety, seed, ..Plan::default() };
         (planned.nodes, planned.threads) = (nodes, 1 + seed % 3);
         planned.shard_size = cut.shard_size.unwrap_or_else(|| shard_size(seed, nodes));
         planned.has_passwords = seed % if planned.shard_size > 0 { 5 } else { 25 } == 4;
@@ -147,30 +180,7 @@ impl Plan {
             .place(&mut rng, if busy || cut.busy { BUSY } else { u32::from(planned.shard_size.clamp(1, 3)) });
         planned.take_desk();
         planned.homes = planned.variety.floating(homes);
-        planned.cut(cut);
         planned
-    }
-
-    /// A plan in which nothing happens.
-    fn empty(seed: u64) -> Plan {
-        Plan {
-            seed,
-            nodes: 3,
-            threads: 1,
-            shard_size: 0,
-            homes: 3,
-            callers: Vec::new(),
-            callees: Vec::new(),
-            limit: 10_000,
-            calls: Vec::new(),
-            calm: CALM,
-            faults: Vec::new(),
-            variety: Variety::plain(),
-            named: false,
-            guarded: false,
-            old: false,
-            has_passwords: false,
-        }
     }
 
     /// Leaves out what is cut.
@@ -272,7 +282,7 @@ impl Plan {
             ..Mix::default()
         };
         let (callers, callees) = (vec![mix.clone()], vec![mix]);
-        let mut planned = Plan { callers, callees, calm: FIRST + lasting, ..Plan::empty(seed) };
+        let mut planned = Plan { callers, callees, calm: FIRST + lasting, seed, ..Plan::default() };
         let count = u64::from(rate) * lasting.as_secs();
         for number in 0..count {
             let at = FIRST + Duration::from_nanos(1_000_000_000 / u64::from(rate) * number);
@@ -403,6 +413,31 @@ impl Plan {
     /// The host of a callee, as gateways call it.
     pub fn host_of(&self, place: usize) -> String {
         if self.named { names::name_of(place) } else { callee(place).to_string() }
+    }
+}
+
+impl Default for Plan {
+    /// A plan in which nothing happens. A stored plan has these values for the keys that it lacks.
+    fn default() -> Plan {
+        Plan {
+            seed: 0,
+            timing: 0,
+            nodes: 3,
+            threads: 1,
+            shard_size: 0,
+            homes: 3,
+            callers: Vec::new(),
+            callees: Vec::new(),
+            limit: 10_000,
+            calls: Vec::new(),
+            calm: CALM,
+            faults: Vec::new(),
+            variety: Variety::plain(),
+            named: false,
+            guarded: false,
+            old: false,
+            has_passwords: false,
+        }
     }
 }
 
@@ -546,6 +581,8 @@ const SALT: u64 = 0x5EED_0F91_A75C_0DE5;
 const CALLED: u64 = 0x0DD5_0C4A_11ED_0A7E;
 const OVERLOAD_MAX: u32 = 120;
 const BUSY: u32 = 8;
+/// How far another timing moves the faults of a stored plan, in turn.
+const SHIFTS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(10), Duration::from_millis(100)];
 
 #[cfg(test)]
 mod tests {
@@ -575,6 +612,21 @@ mod tests {
         let without = Plan::of(3, &Cut { faults: Some([].into()), ..cut });
         assert!(without.callers.iter().all(|mix| mix.lose_ack == 0.0));
         assert_eq!(without.calls, plan.calls);
+    }
+
+    #[test]
+    fn a_seed_changes_only_the_timing_of_a_stored_plan() {
+        let drawn = Plan::of(11, &Cut::default());
+        let cut = Cut { stored: Some((String::new(), Box::new(drawn.clone()))), ..Cut::default() };
+        assert_eq!(Plan::of(0, &cut), drawn);
+        let other = Plan::of(2, &cut);
+        assert_ne!(other.faults, drawn.faults);
+        for (moved, fault) in other.faults.iter().zip(&drawn.faults) {
+            let distance = moved.from.since(fault.from).max(fault.from.since(moved.from));
+            assert!(distance <= Duration::from_millis(100), "{moved}, {fault}");
+            assert_eq!((moved.kind, moved.who, moved.amount), (fault.kind, fault.who, fault.amount));
+        }
+        assert_eq!(Plan { timing: 0, faults: drawn.faults.clone(), ..other }, drawn);
     }
 
     #[test]

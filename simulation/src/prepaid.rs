@@ -6,7 +6,8 @@ use machine::Rng;
 use trunk::{Money, Name, Rate, Resource, Tariff, Tenant};
 
 /// How the callers' tenant pays.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Prepaid {
     /// An answered call costs [`CALL`], however long it is, and there is money for so many.
     Calls(u8),
@@ -23,7 +24,7 @@ impl Prepaid {
     /// How calls are paid in the world of a seed; in most they cost nothing. Drawn from a chance of its own.
     pub fn of(seed: u64) -> Option<Prepaid> {
         let mut rng = Rng::from_u64(seed ^ SALT);
-        let is_prepaid = rng.below(6) == 0 && !has_found_something(seed);
+        let is_prepaid = rng.below(6) == 0;
         let calls = 2 + u8::try_from(rng.below(14)).unwrap_or(0);
         let by_time = rng.below(3) == 0;
         is_prepaid.then_some(if by_time { Prepaid::Time } else { Prepaid::Calls(calls) })
@@ -79,13 +80,6 @@ pub fn is_spent(state: &State) -> bool {
     })
 }
 
-/// Whether a seed is one that has found something in a world without money and menus, and so keeps that world.
-pub(crate) fn has_found_something(seed: u64) -> bool {
-    KEPT.contains(&seed)
-}
-
-const KEPT: [u64; 20] =
-    [1, 7, 13, 14, 15, 19, 23, 46, 53, 73, 129, 257, 305, 357, 654, 687, 840, 1442, 1493, 1565];
 /// Keeps what is drawn here apart from what is drawn for the plan and its variety.
 const SALT: u64 = 0x0C0F_FEE5_0000_0050;
 
@@ -94,10 +88,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_seed_of_six_pays_and_those_that_have_found_something_do_not() {
+    fn one_seed_of_six_pays() {
         let drawn: Vec<Prepaid> = (1_000..1_600).filter_map(Prepaid::of).collect();
         assert!((70..130).contains(&drawn.len()), "{}", drawn.len());
         assert!(drawn.contains(&Prepaid::Time) && drawn.iter().any(|it| *it != Prepaid::Time));
-        assert!(KEPT.iter().all(|seed| Prepaid::of(*seed).is_none()));
     }
 }

@@ -13,7 +13,8 @@ use crate::names::{DOMAIN, callee_of, name_of};
 use crate::plan::{self, Plan};
 
 /// How calls are sent elsewhere in a world.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Redirects {
     /// How many callees are no gateway's target.
     pub beyond: u8,
@@ -41,7 +42,7 @@ impl Redirects {
     pub fn of(seed: u64) -> Option<Redirects> {
         let mut rng = Rng::from_u64(seed ^ SALT);
         let mut below = |bound: u64| u8::try_from(rng.below(bound)).unwrap_or(0);
-        (below(6) == 0 && !KEPT.contains(&seed)).then(|| Redirects {
+        (below(6) == 0).then(|| Redirects {
             beyond: 1 + below(2),
             max_hops: 1 + below(3),
             share: 30 + below(60),
@@ -181,8 +182,6 @@ fn sounds(callee: usize) -> String {
 
 /// Keeps what is drawn here apart from what is drawn for the plan and its variety.
 const SALT: u64 = 0x3020_0B5E_55ED_0A3E;
-/// Seeds that have found something before there were redirects keep the worlds in which they did.
-const KEPT: [u64; 3] = [11, 288, 950];
 /// How many calls the forwarding trunk may carry: now and then it is full.
 const FORWARDED_MAX: u32 = 3;
 /// How many callees a world has at most.

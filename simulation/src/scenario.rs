@@ -192,7 +192,7 @@ fn society(plan: &Plan, world: &mut World) -> Vec<Peer> {
 
 async fn play(plan: &Plan, lines: bool) -> Run {
     let floats: Vec<_> = (0..plan.homes).filter(|_| plan.guarded).map(plan::home).collect();
-    let mut world = World::guarded(plan.seed, lines, floats);
+    let mut world = World::with((plan.seed, plan.timing), lines, floats);
     world.threads = plan.threads;
     let settled = accounts::settle(plan, &world);
     let oracle = oracle(plan, &world, settled.as_ref());

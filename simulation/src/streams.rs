@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use env::{BoxFuture, Clock as _, Listener, Stream};
 use machine::Instant;
+use machine::museum::planted;
 
 use crate::fault::Kind;
 use crate::life::Life;
@@ -115,6 +116,9 @@ impl Wire {
                 self.clock.sleep_until(self.arrival()).await;
                 if let Some(backlog) = self.listener(to) {
                     break backlog;
+                }
+                if planted("unheld-address-refuses") {
+                    return Err(io::ErrorKind::ConnectionRefused.into());
                 }
                 // A node refuses at its own address. Where a floating one is nobody's, nobody says so: the kernel
                 // asks again after 1, 2, 4, 8 and 16 s (RFC 6298 §2, §5.5).
@@ -417,3 +421,20 @@ const SYN_AGAIN: Duration = Duration::from_secs(1);
 const GIVES_UP: Duration = Duration::from_secs(1);
 /// As in production: bytes that nobody acknowledges end a connection after this long.
 const USER_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{World, plan};
+
+    /// RFC 6298 §5.5: the SYN is sent at 0, 1 and 3 s.
+    #[tokio::test(start_paused = true)]
+    async fn a_syn_to_a_floating_address_is_repeated_until_somebody_listens() {
+        let (world, to) = (World::new(1), sip_of(plan::home(0)));
+        let dialled = tokio::spawn(world.wire.clone().dial_stream(Life::of_peers(), plan::caller(0), to));
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let _listener = world.peers().network.listen(to).expect("a free address");
+        assert!(dialled.await.expect("no panic").is_ok());
+        assert_eq!(world.clock.now().since(Instant::ZERO).as_secs(), 3);
+    }
+}

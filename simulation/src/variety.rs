@@ -15,7 +15,8 @@ use crate::redirects::Redirects;
 use crate::{menus, plan};
 
 /// Which addresses callers call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Homes {
     /// Floating ones, which move with their calls.
     Floating,
@@ -26,7 +27,8 @@ pub enum Homes {
 }
 
 /// What sort of world a seed makes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default = "Variety::plain", deny_unknown_fields)]
 pub struct Variety {
     /// Which addresses callers call.
     pub homes: Homes,
@@ -53,6 +55,7 @@ pub struct Variety {
     /// A registrar, accounts and a stranger, if there are any.
     pub accounts: Option<Accounts>,
     /// What peers do that is seldom expected.
+    #[serde(with = "crate::stored::text")]
     pub manners: Manners,
     /// How the callers' tenant pays, where calls cost something.
     pub prepaid: Option<Prepaid>,
@@ -79,7 +82,6 @@ impl Variety {
         let redirects = Redirects::of(seed);
         // One of the two at a time: both stand at the end of the callees.
         let accounts = if redirects.is_none() { Accounts::of(seed) } else { None };
-        // By a chance of its own, as whatever comes later: worlds that have found something stay as they are.
         let insides = Rng::from_u64(seed ^ INSIDES).below(5) == 0;
         let watchful = Rng::from_u64(seed ^ WATCHFUL).below(5) == 0;
         let emergencies = Rng::from_u64(seed ^ EMERGENCIES).below(6) == 0;

@@ -46,7 +46,21 @@ pub struct World {
     /// How many threads of each node carry calls.
     pub threads: u64,
     peers: Arc<Life>,
+    chance: Chance,
+}
+
+/// The world's random numbers.
+struct Chance {
     rng: Rng,
+    timing: u64,
+}
+
+impl Chance {
+    /// A generator for a part whose numbers differ with the timing.
+    fn fork(&mut self) -> Rng {
+        let mut fork = self.rng.fork();
+        if self.timing == 0 { fork } else { Rng::from_u64(fork.next_u64() ^ self.timing) }
+    }
 }
 
 /// How long a message is on its way: a local network with some queueing.
@@ -63,28 +77,24 @@ pub(crate) const DETECT: Duration = Duration::from_millis(500);
 impl World {
     /// The world that follows from `seed`.
     pub fn new(seed: u64) -> World {
-        World::noted(seed, true)
+        World::with((seed, 0), true, [])
     }
 
-    /// The world that follows from `seed`; its trace keeps its lines, or their digest only.
-    pub fn noted(seed: u64, lines: bool) -> World {
-        World::guarded(seed, lines, [])
-    }
-
-    /// The same, in which these addresses float between the interfaces of machines.
-    pub fn guarded(seed: u64, lines: bool, floats: impl IntoIterator<Item = IpAddr>) -> World {
-        let mut rng = Rng::from_u64(seed);
+    /// The world of a seed and a timing (see [`crate::Plan::timing`]), in which these addresses float between the
+    /// interfaces of machines. Its trace keeps its lines, or only their digest.
+    pub fn with((seed, timing): (u64, u64), lines: bool, floats: impl IntoIterator<Item = IpAddr>) -> World {
+        let mut chance = Chance { rng: Rng::from_u64(seed), timing };
         let clock = Arc::new(VirtualClock::start());
         let trace = Arc::new(Trace::new(lines));
         let effects = Arc::new(Effects::default());
         let guards = Arc::new(Guards::new(clock.clone(), floats));
         let parts = (LATENCY, effects.clone(), guards.clone());
-        let wire = Wire::new(clock.clone(), trace.clone(), parts, rng.fork());
+        let wire = Wire::new(clock.clone(), trace.clone(), parts, chance.fork());
         tokio::spawn(wire.clone().run());
-        let links = Links::new(wire.clone(), clock.clone(), trace.clone(), DETECT, rng.fork());
-        let names = Arc::new(Names::new(effects.clone(), rng.fork()));
+        let links = Links::new(wire.clone(), clock.clone(), trace.clone(), DETECT, chance.fork());
+        let names = Arc::new(Names::new(effects.clone(), chance.fork()));
         let (prompts, peers) = (Arc::new(Prompts::new(clock.clone())), Life::of_peers());
-        World { clock, wire, trace, links, effects, names, guards, prompts, threads: 1, peers, rng }
+        World { clock, wire, trace, links, effects, names, guards, prompts, threads: 1, peers, chance }
     }
 
     /// The seams of a life of a node with this disk; with `at`, where others of its cluster find it.
@@ -111,11 +121,11 @@ impl World {
             Lane::Bulk => bells[1].notify_one(),
         }));
         let frames = at.map(|at| self.links.open(Peer { node: life.node(), at }) as Arc<dyn Frames>);
-        let thread = |_| Arc::new(LateThread::new(spawn.clone(), self.rng.fork())) as Arc<dyn Spawn>;
+        let thread = |_| Arc::new(LateThread::new(spawn.clone(), self.chance.fork())) as Arc<dyn Spawn>;
         node::World {
             threads: (1..self.threads).map(thread).collect(),
             clock: clock.clone(),
-            entropy: Arc::new(SeededEntropy::new(self.rng.fork())),
+            entropy: Arc::new(SeededEntropy::new(self.chance.fork())),
             spawn: Arc::new(spawn),
             network: Arc::new(MemoryNetwork { wire: self.wire.clone(), life: life.clone() }),
             disk: Arc::new(disk.clone()),
@@ -146,7 +156,7 @@ impl World {
             .note(self.clock.now(), &format!("node {} dies in its life {}", life.node(), life.number()));
         life.end();
         self.links.kill(life.node());
-        disk.crash(&mut self.rng)
+        disk.crash(&mut self.chance.rng)
     }
 
     /// A guard tells the others that a life of its server has ended, for as long as they can't be reached.
@@ -182,14 +192,14 @@ impl World {
         Air::new(self.wire.clone(), self.clock.clone(), self.peers.clone())
     }
 
-    /// A generator of its own for a part of the world.
+    /// A generator for the decisions of a peer or an operator: the same with every timing.
     pub fn rng(&mut self) -> Rng {
-        self.rng.fork()
+        self.chance.rng.fork()
     }
 
     /// Lets a disk's lane work: each operation takes its drawn time.
     fn turn(&mut self, spawn: &VirtualSpawn, disk: &MemDisk, lane: Lane, submitted: Arc<Notify>) {
-        let (disk, mut rng) = (disk.clone(), self.rng.fork());
+        let (disk, mut rng) = (disk.clone(), self.chance.fork());
         let work = async move {
             loop {
                 let waits = submitted.notified();

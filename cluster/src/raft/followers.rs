@@ -14,6 +14,7 @@ use std::time::Duration;
 use call::NodeId;
 use futures::task::AtomicWaker;
 use machine::Instant;
+use machine::museum::planted;
 
 use super::frame::Ticket;
 
@@ -179,6 +180,9 @@ impl Follower {
     fn answered(&mut self, ticket: Ticket, is_success: bool, now: Instant) {
         let Some(found) = self.sent.iter().position(|it| it.ticket == ticket) else { return };
         let Some(newest) = self.sent.drain(..=found).next_back().filter(|_| is_success) else { return };
+        if planted("late-heartbeat-answer-ignored") && !self.sent.is_empty() {
+            return;
+        }
         self.acknowledged = self.acknowledged.max(Some((newest.term, newest.at)));
         if newest.is_awaited {
             self.delay = (self.delay * 7 + now.since(newest.at)) / 8;

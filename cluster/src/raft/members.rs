@@ -9,6 +9,7 @@ use call::NodeId;
 use env::Purpose;
 use futures::channel::oneshot;
 use futures::future::{Either, select};
+use machine::museum::planted;
 use openraft::async_runtime::WatchReceiver;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::type_config::TypeConfigExt;
@@ -229,6 +230,9 @@ impl Raft {
             // A removal would end that change, too, and whoever was only to lose its vote by it would be a member no more. It is
             // ended here first, since a leader that is being removed itself may have no upkeep that does.
             Change::Remove(_) if self.is_half_changed() => {
+                if planted("half-change-kept") {
+                    return Err(ChangeError::Busy);
+                }
                 self.end_change().await;
                 return Err(ChangeError::Busy);
             }

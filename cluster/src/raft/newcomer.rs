@@ -161,6 +161,9 @@ impl Raft {
         if !self.witness.has_asked() {
             return false;
         }
+        if planted("newcomer-votes") {
+            return true;
+        }
         let newcomer = &self.newcomer;
         let is_vote = matches!(request, Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_));
         if newcomer.settled.load(Ordering::Relaxed) || (!is_vote && newcomer.welcome.load(Ordering::Relaxed))

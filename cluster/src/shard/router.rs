@@ -98,6 +98,9 @@ impl Router {
         }
         way.sent += 1;
         way.is_emergency |= matches!(&command, CallCommand::Admit(it) if it.emergency);
+        if planted("emergency-in-two-batches") {
+            way.is_emergency = false;
+        }
         way.is_blocked = !way.is_emergency
             && !matches!(&command, CallCommand::Change(change) if !matches!(change, Change::Attempt(_)));
         way.is_pressing |= is_end(&command) && urgency == Urgency::Urgent;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use call::{CallId, InviteKey, Limited, Outcome};
 use imbl::OrdMap;
 use machine::ClusterTime;
+use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 
 /// What an INVITE was decided to be.
@@ -41,6 +42,7 @@ impl Invites {
             _ if decided.branch != key.branch => Outcome::Merged,
             Some(limited) => Outcome::Limited(limited.clone()),
             None if decided.refused == Some(CHALLENGED) => Outcome::Replayed,
+            None if planted("refusal-forgotten") => Outcome::Duplicate(decided.call),
             None => decided.refused.map_or(Outcome::Duplicate(decided.call), Outcome::Refused),
         })
     }

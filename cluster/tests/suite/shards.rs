@@ -354,6 +354,29 @@ fn of_a_shard_that_is_lost_its_last_node_brings_the_calls_and_without_one_they_a
     }
 }
 
+/// A node that restarts applies its log only up to the last commit that it has written down.
+#[test]
+fn the_last_node_of_a_shard_brings_the_last_change_of_a_call_though_it_has_restarted() {
+    virtually(|| async {
+        let mut nodes = sharded(9, Vec::new()).await;
+        // The first call is the main group's.
+        calls(&nodes, &[7], 0..4).await;
+        assert!(matches!(call(&nodes, 7, 4, |_| ()).await, Said::Target(_)));
+        pause(500).await;
+        let id = CallId::new(nodes.node(7).booted().incarnation, 4);
+        assert_eq!(ask(&nodes, 7, 4, confirm(1_800_000_001_000)).await, Said::Done);
+        [7, 8, 9].into_iter().for_each(|id| nodes.kill(id));
+        nodes.start(7).await;
+        pause(2_000).await;
+        for id in [8, 9] {
+            assert_eq!(nodes.node(1).proposer().ask(Command::Remove(NodeId(id))).await, Some(Outcome::Done));
+        }
+        pause(12_000).await;
+        let phase = read(&nodes, |state| state.call(id).map(|it| it.phase.clone()));
+        assert!(matches!(phase, Some(call::Phase::Answered { .. })), "{phase:?}");
+    });
+}
+
 #[test]
 fn the_setting_comes_and_goes_node_by_node_and_calls_stay() {
     virtually(|| async {

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use machine::museum::planted;
 use machine::{Instant, Machine};
 use sip::{Message, Method, Name, OwnedMessage, Writer};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
@@ -171,6 +172,9 @@ impl Abandoned {
         (branch, cseq): (&[u8], u32),
         flow: Flow,
     ) {
+        if planted("redirect-ack-forgotten") {
+            return;
+        }
         let mut left = (0..).zip(&self.left);
         let Some((_, Left { uri, routes, .. })) =
             left.find(|(number, _)| identity.attempt_branch(*number) == branch)

@@ -417,6 +417,7 @@ impl Setup {
             return Vec::new();
         };
         // A URI to which the call was sent before, and whose turn will come, is in the target set (RFC 3261 §8.1.3.4).
+        let waiting = if planted("redirect-waiting-contact-twice") { &[] } else { waiting };
         let waiting = waiting.iter().filter(|target| target.redirected.is_some());
         let known: Vec<&str> = tried.iter().chain(waiting).map(|target| target.uri.as_str()).collect();
         let (resources, bindings) = (&identity.context.resources, &*identity.context.bindings);

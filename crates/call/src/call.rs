@@ -629,7 +629,8 @@ impl Call {
             self.media.propose_rehome(&mut self.queue, local);
         }
         let again = again.map(|bytes| Box::new(OkAgain { bytes, lasted, at: now }));
-        if self.media.ports.is_some() && strays != [false, false] {
+        let moves = self.media.ports.is_some() && strays != [false, false];
+        if moves && !planted("moved-sdp-uncommitted") {
             self.dialogs.propose_descriptions(now, &mut self.queue, &self.media, again);
         } else if let Some(again) = again {
             self.repeat_ok(now, wall, *again);
@@ -663,6 +664,9 @@ impl Call {
         let Some(invitation) = self.setup.invitation.as_mut() else { return };
         (invitation.session_expires, invitation.challenge) = (None, None);
         let local = invitation.flow.local;
+        if planted("rehomed-before-the-attempt") {
+            self.media.propose_rehome(&mut self.queue, local);
+        }
         // Where it can't be cancelled it rings until its own patience ends.
         let _ = self.setup.cancel_stray(now, &self.identity, &mut self.queue, &mut self.dialogs, record);
         if cancelled {

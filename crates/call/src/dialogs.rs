@@ -698,6 +698,7 @@ impl Dialogs {
         let mut sent = self.exchanges.iter().filter_map(|exchange| exchange.sent.as_ref());
         match sent.find(|sent| sent.branch == bye.branch).map(|sent| sent.client.is_final()) {
             Some(true) => {}
+            Some(false) if planted("late-bye-not-repeated") => {}
             // Who repeats its 2xx has not heard the ACK, which may have gone into a connection that it had lost; then
             // the BYE behind it did, too.
             Some(false) if flow.transport != Transport::Udp => queue.send(bye.flow, bye.bytes),

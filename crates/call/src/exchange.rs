@@ -517,6 +517,7 @@ impl Exchanges {
             let flow = sent.flow;
             while let Some(output) = sent.client.poll_output() {
                 match output {
+                    Tx::Send(bytes) if planted("reinvite-repeated-after-bye") => queue.send(flow, bytes),
                     // Who has heard BYE answers a copy of what came before it by 481, at best.
                     Tx::Send(bytes) if is_over && exchange.kind == Kind::Invite && bytes == sent.bytes => {}
                     Tx::Send(bytes) => queue.send(flow, bytes),

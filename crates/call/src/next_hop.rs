@@ -63,6 +63,9 @@ impl Heard {
     /// the port of its Via (RFC 3261 §18.2.2), for a request inside a dialog its next hop.
     pub fn dialled(self, message: &Message<'_>) -> SocketAddr {
         let seen = self.flow.remote;
+        if planted("source-port-dialled") {
+            return seen;
+        }
         if !message.is_request() {
             return message.top_via().map_or(seen, |via| SocketAddr::new(seen.ip(), via.port_or_default()));
         }

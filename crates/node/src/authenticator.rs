@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use auth::{Algorithm, Checked, Claim, Nonce, Taken};
 use call::reject::{self, Answer};
+use machine::museum::planted;
 use sip::{Credentials, Message, Method, Name, Writer};
 use trunk::settings::{AuthMethod, DigestAlgorithm, Qop};
 use trunk::{Identified, Party, Reject, RequestOrigin, Resources, Trunk};
@@ -154,6 +155,9 @@ impl Authenticator {
     /// Whether an INVITE was decided before, perhaps by a node that is gone. It has used its nonce itself, and a majority will
     /// tell it the same again: a fresh challenge would make a second call of it.
     fn is_copy(&self, incoming: &Incoming<'_>) -> bool {
+        if planted("copy-with-credentials-challenged") {
+            return false;
+        }
         let (cluster, message) = (&self.site.cluster, &incoming.message);
         let key = call::route::invite_key(&incoming.context.secret, message)
             .filter(|_| message.method() == Some(Method::Invite));

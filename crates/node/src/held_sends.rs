@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use call::Flow;
+use machine::museum::planted;
 
 /// So many messages wait; with the next, all are forgotten. Each leg of a home that is taken over may have one.
 const WAITING_MAX: usize = 32_768;
@@ -23,6 +24,9 @@ pub(crate) struct HeldSends {
 impl HeldSends {
     /// An address is on its way.
     pub(crate) fn expect(&mut self, local: SocketAddr) {
+        if planted("dialled-before-the-address") {
+            return;
+        }
         self.awaited.insert(local);
     }
 
@@ -38,6 +42,9 @@ impl HeldSends {
 
     /// One more.
     pub(crate) fn hold(&mut self, flow: Flow, bytes: Bytes) {
+        if planted("held-sends-dropped") {
+            return;
+        }
         if self.waiting.len() >= WAITING_MAX {
             self.waiting.clear();
         }

@@ -123,6 +123,9 @@ impl HomeKeeper {
             return false;
         }
         self.site.cluster.cluster().shards().gather(id).await;
+        if planted("yielding-home-left-early") {
+            *lock(&self.moves.yielding) = Some(id);
+        }
         self.finish_sentences(id).await;
         // Not sooner: `tend_homes` leaves such a home whenever any other moves.
         *lock(&self.moves.yielding) = Some(id);
@@ -156,6 +159,9 @@ impl HomeKeeper {
         let Some(home) = self.homes.get(id).filter(|_| !planted("sentences-cut-short")) else { return };
         let patience = self.site.now() + OPEN_ENDS_MAX;
         while home.has_open_ends() && self.site.now() < patience {
+            if planted("abandoned-callee-left") {
+                break;
+            }
             self.site.sleep(OPEN_ENDS_POLL).await;
         }
         home.deafen();

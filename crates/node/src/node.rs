@@ -12,6 +12,7 @@ use call::{CallId, Context, Input, NodeId};
 use cluster::Health;
 use env::BoxFuture;
 use machine::Rng;
+use machine::museum::planted;
 use media::PortRangeError;
 use thiserror::Error;
 use trunk::{Party, Plan, Resource, SipTarget, Transport};
@@ -373,7 +374,7 @@ impl NodeHandle {
         let deadline = world.clock.now() + limit;
         while self.parts.calls.len() > 0 {
             // There may have been no majority, or an operator has resumed this node since.
-            if !self.parts.site.cluster.gives_up() {
+            if !self.parts.site.cluster.gives_up() && !planted("drain-requested-once") {
                 self.within(MOVE_MAX, self.parts.site.cluster.drain()).await;
             }
             // Its own address goes last, when none of its calls rings any more.

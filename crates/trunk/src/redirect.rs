@@ -150,6 +150,10 @@ impl Redirect {
         for target in allowed.into_iter().take(TARGETS_MAX) {
             // RFC 3261 §8.1.3.4: no URI comes into the target set more than once.
             let known = |uri: &str| tried.contains(&uri) || targets.iter().any(|target| target.uri == uri);
+            if planted("redirect-contact-twice") && !tried.contains(&target.uri.as_str()) {
+                targets.push(target);
+                continue;
+            }
             if !known(&target.uri) || planted("redirect-loop-unnoticed") {
                 targets.push(target);
             }

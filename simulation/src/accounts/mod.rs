@@ -26,7 +26,8 @@ use crate::sip_text::PREFIX;
 use crate::world::World;
 
 /// What is wrong with the registrar for a while.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Trouble {
     /// Nothing.
     None,
@@ -41,7 +42,8 @@ pub enum Trouble {
 }
 
 /// What is drawn for a world with accounts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Accounts {
     /// How many accounts we have at the registrar: one or two.
     pub count: u8,
@@ -50,8 +52,10 @@ pub struct Accounts {
     /// What is wrong with the registrar.
     pub trouble: Trouble,
     /// From when.
+    #[serde(with = "crate::stored::text")]
     pub from: Instant,
     /// Until when.
+    #[serde(with = "crate::stored::text")]
     pub until: Instant,
     /// Whether callees challenge.
     pub challenges: bool,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use call::{CallRecord, Phase};
 
 use machine::Instant;
+use machine::museum::planted;
 use node::NodeHandle;
 
 use super::{Invariant, Sent, View, in_shards, number_of, record_of, records};
@@ -142,6 +143,7 @@ impl NothingEarly {
                 // A callee that is given up, since it could not be heard, and answers while the next one rings gets ACK
                 // and BYE (RFC 3261 §13.2.2.4). Where messages are lost there need not be a next one.
                 let next = letter.number.and_then(|number| self.newest.get(&number));
+                let next = if planted("abandoned-callee-unexcused") { None } else { next };
                 let given_up = next.is_some_and(|call_id| call_id != letter.call_id);
                 (!refusal && !late && !given_up).then_some(Promise::Ack)
             }

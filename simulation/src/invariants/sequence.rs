@@ -104,6 +104,14 @@ mod tests {
     }
 
     #[test]
+    fn i12_a_second_answer_of_one_callee_is_a_dialog_of_its_own() {
+        let (mut sequence, peer) = (Sequence::new(Arc::default()), IpAddr::from([10, 0, 2, 1]));
+        sequence.answered.insert(("c".to_owned(), peer), vec!["first".to_owned(), "second".to_owned()]);
+        let dialog = |to_tag| sequence.dialog(&SipText { to_tag, ..letter("BYE", 2, "b", "t") }, peer);
+        assert_eq!(["first", "second", "unknown"].map(dialog), ["", "second", ""]);
+    }
+
+    #[test]
     fn i12_a_reused_number_and_a_new_tag_are_found() {
         let mut leg = Leg::default();
         assert_eq!(leg.sends(&letter("INVITE", 1, "a", "t"), "INVITE"), None);

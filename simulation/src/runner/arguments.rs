@@ -1,11 +1,11 @@
 //! The command line of `banyan-sim`.
 
-use std::fmt::Write as _;
 use std::ops::Range;
 
 use crate::Cut;
 use crate::fault::Kind;
 use crate::manners::Choice;
+use crate::stored::Stored;
 
 /// What the command line says, after the command.
 #[derive(Clone, Debug)]
@@ -40,8 +40,10 @@ pub struct Arguments {
     pub names: Vec<String>,
     /// How many seeds each of them may need.
     pub seeds_max: u64,
-    /// Whether the seeds that are known to catch them are left out.
+    /// Whether they are searched in drawn worlds even if a stored plan names them.
     pub anew: bool,
+    /// The file into which the plan is written.
+    pub save: Option<String>,
 }
 
 impl Arguments {
@@ -64,6 +66,7 @@ impl Arguments {
             names: Vec::new(),
             seeds_max: 1_000,
             anew: false,
+            save: None,
         };
         let mut words = words.iter();
         while let Some(word) = words.next() {
@@ -88,24 +91,12 @@ impl Arguments {
                 "--trace" => read.trace = Some(value.clone()),
                 "--svg" => read.svg = Some(value.clone()),
                 "--call" => read.call = Some(value.parse().ok()?),
-                "--faults" if value == "none" => read.cut.faults = Some([].into()),
-                "--faults" => {
-                    read.cut.faults = Some(value.split(',').map(str::parse).collect::<Result<_, _>>().ok()?);
-                }
-                "--only" => read.cut.only = Some(Kind::named(value)?),
-                "--manner" => read.cut.manner = Some(Choice::named(value)?),
-                "--nodes" => {
-                    read.cut.nodes = Some(value.parse().ok().filter(|nodes| (3..=15).contains(nodes))?)
-                }
-                "--shard-size" => {
-                    read.cut.shard_size = Some(value.parse().ok().filter(|it| [0, 3, 5].contains(it))?)
-                }
-                "--calls" => read.cut.calls = Some(value.parse().ok()?),
+                "--save" => read.save = Some(value.clone()),
                 "--rate" => read.rate = value.parse().ok().filter(|rate| *rate > 0)?,
                 "--plant" => read.plant = Some(value.clone()),
                 "--seeds-max" => read.seeds_max = value.parse().ok().filter(|max| *max > 0)?,
                 "--seconds" => read.seconds = value.parse().ok()?,
-                _ => return None,
+                _ => read_cut(&mut read.cut, word, value)?,
             }
         }
         Some(read)
@@ -122,37 +113,49 @@ impl Arguments {
     }
 }
 
-/// What is left out of a run, and what is planted, as the command line says it.
-pub fn cut_words(cut: &Cut) -> String {
-    let mut words = String::new();
-    // Writing into a String can't fail.
-    if let Some(kind) = cut.only {
-        let _ = write!(words, " --only {kind}");
+/// Reads an option that selects or cuts the plan.
+fn read_cut(cut: &mut Cut, option: &str, value: &str) -> Option<()> {
+    match option {
+        "--plan" => {
+            let stored = Stored::open(value).inspect_err(|error| eprintln!("{value}: {error}")).ok()?;
+            cut.stored = Some((value.to_owned(), Box::new(stored.plan)));
+        }
+        "--faults" if value == "none" => cut.faults = Some([].into()),
+        "--faults" => cut.faults = Some(value.split(',').map(str::parse).collect::<Result<_, _>>().ok()?),
+        "--only" => cut.only = Some(Kind::named(value)?),
+        "--manner" => cut.manner = Some(Choice::named(value)?),
+        "--nodes" => cut.nodes = Some(value.parse().ok().filter(|nodes| (3..=15).contains(nodes))?),
+        "--shard-size" => cut.shard_size = Some(value.parse().ok().filter(|it| [0, 3, 5].contains(it))?),
+        "--calls" => cut.calls = Some(value.parse().ok()?),
+        _ => return None,
     }
-    if let Some(choice) = cut.manner {
-        let _ = write!(words, " --manner {choice}");
-    }
-    if let Some(faults) = &cut.faults {
+    Some(())
+}
+
+/// The options that select and cut a plan, and the bug that is planted in this process.
+pub fn cut_options(cut: &Cut) -> Vec<String> {
+    let faults = cut.faults.as_ref().map(|faults| {
         let list: Vec<String> = faults.iter().map(usize::to_string).collect();
-        let _ =
-            write!(words, " --faults {}", if list.is_empty() { "none".to_owned() } else { list.join(",") });
-    }
-    if let Some(nodes) = cut.nodes {
-        let _ = write!(words, " --nodes {nodes}");
-    }
-    if let Some(size) = cut.shard_size {
-        let _ = write!(words, " --shard-size {size}");
-    }
-    if cut.busy {
-        words.push_str(" --busy");
-    }
-    if let Some(calls) = cut.calls {
-        let _ = write!(words, " --calls {calls}");
-    }
-    if let Some(name) = machine::museum::chosen() {
-        let _ = write!(words, " --plant {name}");
-    }
-    words
+        if list.is_empty() { "none".to_owned() } else { list.join(",") }
+    });
+    let option = |name: &str, value: Option<String>| value.map(|value| vec![name.to_owned(), value]);
+    let options = [
+        option("--plan", cut.stored.as_ref().map(|(name, _)| name.clone())),
+        option("--only", cut.only.map(|it| it.to_string())),
+        option("--manner", cut.manner.map(|it| it.to_string())),
+        option("--faults", faults),
+        option("--nodes", cut.nodes.map(|it| it.to_string())),
+        option("--shard-size", cut.shard_size.map(|it| it.to_string())),
+        cut.busy.then(|| vec!["--busy".to_owned()]),
+        option("--calls", cut.calls.map(|it| it.to_string())),
+        option("--plant", machine::museum::chosen().map(str::to_owned)),
+    ];
+    options.into_iter().flatten().flatten().collect()
+}
+
+/// The same as text, each word after a space.
+pub fn cut_words(cut: &Cut) -> String {
+    cut_options(cut).iter().flat_map(|word| [" ", word]).collect()
 }
 
 #[cfg(test)]

@@ -9,9 +9,8 @@ use super::report;
 use crate::{Cut, Plan, Run};
 
 /// A failure, for people.
-pub fn of(plan: &Plan, run: &Run, cut: &Cut) -> String {
+pub fn of(seed: u64, plan: &Plan, run: &Run, cut: &Cut) -> String {
     let mut text = String::new();
-    let seed = plan.seed;
     // Writing into a String can't fail.
     if let Some(first) = run.violations.first() {
         let (ms, us) = (first.at.as_nanos() / 1_000_000, first.at.as_nanos() / 1_000 % 1_000);
@@ -49,7 +48,7 @@ mod tests {
             violations: vec![violation],
             figures: Default::default(),
         };
-        let said = of(&plan, &run, &cut);
+        let said = of(42, &plan, &run, &cut);
         let lines: Vec<&str> = said.lines().map(str::trim_start).collect();
         assert_eq!(
             lines[..3],

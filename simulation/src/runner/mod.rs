@@ -16,6 +16,7 @@ use std::process::ExitCode;
 use anstream::{print, println};
 
 use crate::fault::Kind;
+use crate::stored::Stored;
 use crate::{Plan, Run, interpose};
 
 use arguments::Arguments;
@@ -27,18 +28,23 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
                                        one world; says what was wrong, and shows the call that it befell. --log info (or
                                        cluster=debug, …) has what the nodes log on stderr
        banyan-sim replay --seed N …    the same
-       banyan-sim plan --seed N        what a seed sets out to do
+       banyan-sim run --plan NAME|FILE [--seed N]
+                                       a stored plan, in place of a drawn one; a seed changes only its timing. The other
+                                       commands take --plan too
+       banyan-sim plan --seed N [--save FILE]
+                                       what a seed sets out to do; --save stores it
        banyan-sim sweep --seeds A..B [--minutes M] [--jobs N]
                                        many worlds, each in a process of its own, until one is bad
        banyan-sim coverage --seeds A..B [--jobs N]
                                        the same, bad ones or not, and how often each kind of fault took effect
-       banyan-sim shrink --seed N      fewer faults and fewer calls with the same failure
+       banyan-sim shrink --seed N [--save FILE]
+                                       fewer faults and fewer calls with the same failure
        banyan-sim faults               the catalogue
        banyan-sim manners              what peers may do beside: --manner NAME has it alone in any world, --manner rude has
                                        what a rude world draws
-       banyan-sim plants               the bugs that a build with a museum can plant: --plant NAME, with any seed
+       banyan-sim plants               the bugs that a build with assertions can plant: --plant NAME, with any seed
        banyan-sim museum [--jobs N] [--seeds-max N] [--anew] [NAME …]
-                                       which seed catches each of them, and by what
+                                       searches each of them in its stored plans, else (or with --anew) in drawn worlds
        banyan-sim speed [--rate N] [--seconds N]
                                        simulated seconds per second of CPU, without faults";
 
@@ -52,16 +58,17 @@ pub fn main(words: &[String]) -> ExitCode {
     if !arguments.names.is_empty() && command != "museum" {
         return usage();
     }
-    match (command.as_str(), arguments.seed, &arguments.seeds) {
+    let is_stored = arguments.cut.stored.is_some() && arguments.seeds.is_none();
+    match (command.as_str(), arguments.seed.or(is_stored.then_some(0)), &arguments.seeds) {
         ("run" | "replay", Some(seed), None) => run(seed, &arguments),
         ("plan", Some(seed), None) => {
             let plan = Plan::of(seed, &arguments.cut);
             println!("{}", report::of_plan(&plan));
-            ExitCode::SUCCESS
+            save(plan, &arguments).err().unwrap_or(ExitCode::SUCCESS)
         }
         ("sweep", None, Some(seeds)) => sweep::sweep(seeds.clone(), &arguments, true),
         ("coverage", None, Some(seeds)) => sweep::sweep(seeds.clone(), &arguments, false),
-        ("shrink", Some(seed), None) => shrink::shrink(seed, &arguments.cut),
+        ("shrink", Some(seed), None) => shrink::shrink(seed, &arguments),
         ("faults", None, None) => {
             for kind in Kind::all() {
                 let (name, words) = kind.words();
@@ -88,6 +95,18 @@ fn usage() -> ExitCode {
     ExitCode::from(2)
 }
 
+/// Stores the plan, if the command line names a file.
+fn save(plan: Plan, arguments: &Arguments) -> Result<(), ExitCode> {
+    let Some(file) = &arguments.save else { return Ok(()) };
+    let planted = machine::museum::chosen().and_then(machine::museum::named);
+    let (about, plant) = planted.map(|it| (it.what.to_owned(), it.name.to_owned())).unzip();
+    let stored = Stored { about: about.unwrap_or_default(), plant, plan };
+    stored.write(file.as_ref()).map_err(|error| {
+        eprintln!("cannot write {file}: {error}");
+        ExitCode::from(2)
+    })
+}
+
 fn run(seed: u64, arguments: &Arguments) -> ExitCode {
     if let Some(filter) = &arguments.log
         && !log::begin(filter)
@@ -95,8 +114,8 @@ fn run(seed: u64, arguments: &Arguments) -> ExitCode {
         return usage();
     }
     museum::watch_over();
-    interpose(seed);
     let plan = Plan::of(seed, &arguments.cut);
+    interpose(plan.seed);
     let run = Run::of(&plan, !arguments.digest);
     print!("{}", report::of_run(seed, &run));
     let traced = arguments.trace.as_ref().map(|file| (file, run.trace.clone()));
@@ -111,7 +130,7 @@ fn run(seed: u64, arguments: &Arguments) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if !arguments.digest {
-        print!("{}", failure::of(&plan, &run, &arguments.cut));
+        print!("{}", failure::of(seed, &plan, &run, &arguments.cut));
     }
     ExitCode::FAILURE
 }

@@ -1,5 +1,5 @@
-//! The museum: each planted bug is let loose on seed after seed until one of them catches it; the table says which,
-//! by what, and at what price.
+//! The museum: runs each planted bug until an invariant catches it. A bug is searched in the timings of the stored plans
+//! that name it, else in drawn worlds from seed 1 on. No seed is recorded, so a change of timing only moves the catch.
 
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
@@ -9,6 +9,36 @@ use machine::museum::{self, PLANTS, Plant};
 
 use super::arguments::Arguments;
 use super::sweep::{self, Ran};
+use crate::stored::Stored;
+
+/// A bug and the worlds in which it must be caught.
+struct Search {
+    plant: &'static Plant,
+    /// The name of the bug, or of its stored plan.
+    name: String,
+    /// The options that select the worlds.
+    options: Vec<String>,
+    first_seed: u64,
+}
+
+impl Search {
+    /// One search for each stored plan that names the bug; without any, one in drawn worlds.
+    fn of(plant: &'static Plant, plans: &[(String, Stored)]) -> Vec<Search> {
+        let own = plans.iter().filter(|(_, stored)| stored.plant.as_deref() == Some(plant.name));
+        let in_plan = |(name, _): &(String, Stored)| Search {
+            plant,
+            name: name.clone(),
+            options: vec!["--plan".to_owned(), name.clone()],
+            first_seed: 0,
+        };
+        let mut searches: Vec<Search> = own.map(in_plan).collect();
+        if searches.is_empty() {
+            let options = plant.world.split_whitespace().map(str::to_owned).collect();
+            searches.push(Search { plant, name: plant.name.to_owned(), options, first_seed: 1 });
+        }
+        searches
+    }
+}
 
 /// How a plant was caught.
 struct Catch {
@@ -52,14 +82,17 @@ fn is_open() -> Result<(), ExitCode> {
     if museum::IS_OPEN {
         return Ok(());
     }
-    eprintln!("this build holds no planted bugs; `cargo xtask museum` builds one that does, and runs it");
+    eprintln!(
+        "a release build holds no planted bugs; `cargo xtask museum` builds one that does, and runs it"
+    );
     Err(ExitCode::from(2))
 }
 
 /// Lists what can be planted.
 pub fn list() -> ExitCode {
-    for plant @ Plant { name, what, lesson, seed, .. } in &PLANTS {
-        println!("{name:29} {what} ({lesson}; seed {seed}{})", world(plant));
+    for Plant { name, what, lesson, world, test } in PLANTS {
+        let test = test.map(|test| format!(" --test {test}")).unwrap_or_default();
+        println!("{}{test}", format!("{name:32} {what} ({lesson}) {world}").trim_end());
     }
     ExitCode::SUCCESS
 }
@@ -69,59 +102,65 @@ pub fn hunt(arguments: &Arguments) -> ExitCode {
     if let Err(code) = is_open() {
         return code;
     }
-    let known: Option<Vec<&Plant>> = arguments.names.iter().map(|name| museum::named(name)).collect();
+    let known: Option<Vec<&'static Plant>> = arguments.names.iter().map(|name| museum::named(name)).collect();
     let Some(named) = known else {
         eprintln!("there is no such bug; `banyan-sim plants` lists them");
         return ExitCode::from(2);
     };
-    let plants = if named.is_empty() { PLANTS.iter().collect() } else { named };
-    println!("{:29} {:>6} {:>6} {:>7}  caught by", "bug", "seed", "seeds", "CPU s");
+    let mut plants = if named.is_empty() { PLANTS.iter().collect() } else { named };
+    // `cargo xtask museum` runs their tests.
+    plants.retain(|plant| plant.test.is_none() || arguments.anew);
+    let plans = match if arguments.anew { Ok(Vec::new()) } else { Stored::all() } {
+        Ok(plans) => plans,
+        Err(error) => {
+            eprintln!("{error}");
+            return ExitCode::from(2);
+        }
+    };
+    println!("{:32} {:>6} {:>6} {:>7}  caught by", "bug", "seed", "seeds", "CPU s");
     let (mut seeds, mut cpu_s, mut caught) = (0, 0.0, 0);
     for plant in &plants {
-        let hunt = match one(plant, arguments) {
-            Ok(hunt) => hunt,
-            Err(code) => return code,
-        };
-        println!("{}", line(plant, &hunt));
-        (seeds, cpu_s) = (seeds + hunt.seeds, cpu_s + hunt.cpu_s);
-        caught += usize::from(hunt.caught.is_some());
+        let mut is_caught = true;
+        for search in Search::of(plant, &plans) {
+            let hunt = match one(&search, arguments) {
+                Ok(hunt) => hunt,
+                Err(code) => return code,
+            };
+            println!("{}", line(&search.name, &hunt));
+            (seeds, cpu_s) = (seeds + hunt.seeds, cpu_s + hunt.cpu_s);
+            is_caught &= hunt.caught.is_some();
+        }
+        caught += usize::from(is_caught);
     }
     println!("{caught} of {} planted bugs are caught, by {seeds} seeds in {cpu_s:.0} s of CPU", plants.len());
     if caught == plants.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// What the command line says of the worlds in which a bug is looked for.
-fn world(plant: &Plant) -> String {
-    format!(" {}", plant.world).trim_end().to_owned()
-}
-
-fn line(plant: &Plant, hunt: &Hunt) -> String {
+fn line(name: &str, hunt: &Hunt) -> String {
     let (seed, clause) = match &hunt.caught {
         Some(Catch { seed, clause }) => (seed.to_string(), clause.as_str()),
         None => ("-".to_owned(), "NOTHING"),
     };
-    format!("{:29} {seed:>6} {:>6} {:>7.1}  {clause}", plant.name, hunt.seeds, hunt.cpu_s)
+    format!("{name:32} {seed:>6} {:>6} {:>7.1}  {clause}", hunt.seeds, hunt.cpu_s)
 }
 
-/// Hunts one: with the seed that is known to catch it, then, or with `--anew` at once, from 1 on.
-fn one(plant: &Plant, arguments: &Arguments) -> Result<Hunt, ExitCode> {
-    let first = if arguments.anew { None } else { Some(plant.seed) };
-    let others = (1..=arguments.seeds_max).filter(|seed| Some(*seed) != first);
-    let mut left = first.into_iter().chain(others).take(arguments.seeds_max as usize).peekable();
-    let words = format!("{} --plant {}", world(plant), plant.name);
+/// Runs one seed after the other until one catches the bug.
+fn one(search: &Search, arguments: &Arguments) -> Result<Hunt, ExitCode> {
+    let mut left = (search.first_seed..).take(arguments.seeds_max as usize).peekable();
+    let planted = [&search.options[..], &["--plant".to_owned(), search.plant.name.to_owned()]].concat();
     let (before, mut running) = (sweep::cpu_seconds(), Vec::new());
     let (mut seeds, mut caught): (u64, Option<Catch>) = (0, None);
     while caught.is_none() && (left.peek().is_some() || !running.is_empty()) {
         while let Some(seed) = left.next_if(|_| running.len() < arguments.jobs) {
-            running.push(sweep::start(seed, &words)?);
+            running.push(sweep::start(seed, &planted)?);
         }
         // In the order of seeds, so that the answer does not depend on how many run at once.
         let ran = sweep::finish(running.remove(0));
         seeds += 1;
-        caught = (!ran.good && is_innocent_without(plant, &ran)?)
+        caught = (!ran.good && is_innocent_without(search, &ran)?)
             .then(|| Catch { seed: ran.seed, clause: clause(&ran) });
         if std::io::stderr().is_terminal() {
-            eprint!("\r{}: {seeds} seeds \r", plant.name);
+            eprint!("\r{}: {seeds} seeds \r", search.name);
         }
     }
     running.into_iter().for_each(sweep::end);
@@ -129,10 +168,10 @@ fn one(plant: &Plant, arguments: &Arguments) -> Result<Hunt, ExitCode> {
 }
 
 /// Whether the world of a bad seed is a good one where nothing is planted: else it has caught something else.
-fn is_innocent_without(plant: &Plant, ran: &Ran) -> Result<bool, ExitCode> {
-    let good = sweep::finish(sweep::start(ran.seed, &world(plant))?).good;
+fn is_innocent_without(search: &Search, ran: &Ran) -> Result<bool, ExitCode> {
+    let good = sweep::finish(sweep::start(ran.seed, &search.options)?).good;
     if !good {
-        eprintln!("seed {} is bad without any planted bug", ran.seed);
+        eprintln!("--seed {} {} is bad without any planted bug", ran.seed, search.options.join(" "));
     }
     Ok(good)
 }
@@ -169,9 +208,24 @@ mod tests {
     }
 
     #[test]
+    fn a_bug_is_searched_in_each_plan_that_names_it_and_else_in_its_worlds() {
+        static BUG: Plant =
+            Plant { name: "bug", what: "w", lesson: "l", world: "--only crash --busy", test: None };
+        let stored = |name: &str, plant: &str| {
+            let plant = Some(plant.to_owned());
+            (name.to_owned(), Stored { about: String::new(), plant, plan: crate::Plan::default() })
+        };
+        let searches = |plans: &[(String, Stored)]| -> Vec<(String, u64)> {
+            Search::of(&BUG, plans).iter().map(|it| (it.options.join(" "), it.first_seed)).collect()
+        };
+        assert_eq!(searches(&[stored("a", "other")]), [("--only crash --busy".to_owned(), 1)]);
+        let both = searches(&[stored("a", "bug"), stored("b", "other"), stored("c", "bug")]);
+        assert_eq!(both, [("--plan a".to_owned(), 0), ("--plan c".to_owned(), 0)]);
+    }
+
+    #[test]
     fn what_nobody_catches_stands_out() {
-        let plant = Plant { world: "", name: "bug", what: "w", lesson: "l", seed: 1 };
         let hunt = Hunt { caught: None, seeds: 1_000, cpu_s: 421.25 };
-        assert_eq!(line(&plant, &hunt), "bug                                -   1000   421.2  NOTHING");
+        assert_eq!(line("bug", &hunt), "bug                                   -   1000   421.2  NOTHING");
     }
 }

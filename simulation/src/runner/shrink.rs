@@ -1,18 +1,17 @@
-//! A smaller run with the same failure: without a fault, with fewer calls, for as long as it still fails so.
+//! A smaller run with the same failure: fewer calls and fewer faults, for as long as the same invariant breaks first.
 
-use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use anstream::println;
 
-use super::arguments::cut_words;
+use super::arguments::{Arguments, cut_words};
 use super::report;
 use super::sweep::ran;
 use crate::{Cut, Plan};
 
 /// Shrinks a bad seed.
-pub fn shrink(seed: u64, cut: &Cut) -> ExitCode {
-    let whole = Plan::of(seed, cut);
+pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
+    let cut = &arguments.cut;
     let Some(first) = ran(seed, cut) else { return ExitCode::from(2) };
     if first.good {
         println!("seed {seed} is good");
@@ -20,40 +19,79 @@ pub fn shrink(seed: u64, cut: &Cut) -> ExitCode {
     }
     let clauses = report::clauses(&first.said);
     let fails = |cut: &Cut| {
-        let ran = ran(seed, cut);
-        let same = ran.filter(|ran| !ran.good).is_some_and(|ran| {
-            // A run that panics says no clause; then any panic is the same failure.
-            let now = report::clauses(&ran.said);
-            now.first() == clauses.first()
-        });
+        // A run that panics names no clause; then any panic is the same failure.
+        let same =
+            ran(seed, cut).is_some_and(|it| !it.good && report::clauses(&it.said).first() == clauses.first());
         println!("{}{}: {}", seed, cut_words(cut), if same { "fails so too" } else { "does not" });
         same
     };
-    let all = || {
-        Plan::of(seed, &Cut { only: cut.only, manner: cut.manner, nodes: cut.nodes, ..Cut::default() })
-            .faults
-            .len()
-    };
-    let mut faults: BTreeSet<usize> = cut.faults.clone().unwrap_or_else(|| (0..all()).collect());
-    for fault in faults.clone() {
-        let mut fewer = faults.clone();
-        fewer.remove(&fault);
-        if fails(&Cut { faults: Some(fewer.clone()), ..cut.clone() }) {
-            faults = fewer;
+    let count = Plan::of(seed, &Cut { faults: None, ..cut.clone() }).faults.len();
+    let faults = cut.faults.as_ref().map_or_else(|| (0..count).collect(), |it| it.iter().copied().collect());
+    let with = |faults: &[usize]| Cut { faults: Some(faults.iter().copied().collect()), ..cut.clone() };
+    let small = with(&fewest(faults, |faults| fails(&with(faults))));
+    let calls = Plan::of(seed, &small).calls.len();
+    let with = |calls: usize| Cut { calls: Some(calls), ..small.clone() };
+    let small = with(shortest(calls, |calls| fails(&with(calls))));
+    let plan = Plan::of(seed, &small);
+    println!("{}", report::of_plan(&plan));
+    println!("replay: banyan-sim replay --seed {seed}{}", cut_words(&small));
+    super::save(plan, arguments).err().unwrap_or(ExitCode::FAILURE)
+}
+
+/// Removes what `fails` does not need: halves first, then quarters, and so on. It begins at the end, since a later fault
+/// can't change what happened before it.
+fn fewest(mut kept: Vec<usize>, mut fails: impl FnMut(&[usize]) -> bool) -> Vec<usize> {
+    let mut size = kept.len();
+    loop {
+        size = size.div_ceil(2);
+        let mut end = kept.len();
+        while end > 0 {
+            let start = end.saturating_sub(size);
+            let fewer = [&kept[..start], &kept[end..]].concat();
+            if fails(&fewer) {
+                kept = fewer;
+            }
+            end = start;
+        }
+        if size <= 1 {
+            return kept;
         }
     }
-    let mut small = Cut { faults: Some(faults), calls: Some(whole.calls.len()), ..cut.clone() };
-    let mut step = whole.calls.len() / 2;
+}
+
+/// The smallest count that still `fails`, by bisection.
+fn shortest(mut count: usize, mut fails: impl FnMut(usize) -> bool) -> usize {
+    let mut step = count.div_ceil(2);
     while step > 0 {
-        let calls = small.calls.unwrap_or_default();
-        let fewer = Cut { calls: Some(calls.saturating_sub(step)), ..small.clone() };
-        if calls > step && fails(&fewer) {
-            small = fewer;
+        if count > step && fails(count - step) {
+            count -= step;
         } else {
             step /= 2;
         }
     }
-    println!("{}", report::of_plan(&Plan::of(seed, &small)));
-    println!("replay: banyan-sim replay --seed {seed}{}", cut_words(&small));
-    ExitCode::FAILURE
+    count
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_the_failure_needs_is_kept_in_fewer_runs_than_there_are_faults() {
+        let mut runs = 0;
+        let kept = fewest((0..100).collect(), |faults| {
+            runs += 1;
+            faults.contains(&7) && faults.contains(&62)
+        });
+        assert_eq!(kept, [7, 62]);
+        assert!(runs < 40, "{runs}");
+        assert_eq!(fewest(Vec::new(), |_| true), [0; 0]);
+        assert_eq!(fewest(vec![3], |_| true), [0; 0]);
+    }
+
+    #[test]
+    fn calls_after_the_one_that_fails_are_left_out() {
+        assert_eq!(shortest(100, |calls| calls >= 37), 37);
+        assert_eq!(shortest(2, |_| true), 1);
+    }
 }

@@ -9,7 +9,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 
 use anstream::println;
 
-use super::arguments::{Arguments, cut_words};
+use super::arguments::{Arguments, cut_options};
 use super::report;
 use crate::Cut;
 use crate::branches::WANTED;
@@ -103,7 +103,7 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
             (_, true, true) => break,
             (false, false, _) => {
                 let Some(seed) = left.next() else { break };
-                match start(seed, &cut_words(&arguments.cut)) {
+                match start(seed, &cut_options(&arguments.cut)) {
                     Ok(started) => running.push(started),
                     Err(code) => return code,
                 }
@@ -137,10 +137,10 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
 }
 
 /// Starts a seed in a process of its own, with these words on its command line.
-pub(super) fn start(seed: u64, words: &str) -> Result<Running, ExitCode> {
+pub(super) fn start(seed: u64, words: &[String]) -> Result<Running, ExitCode> {
     let program = program();
     let mut command = Command::new(&program);
-    command.args(["run", "--digest", "--seed", &seed.to_string()]).args(words.split_whitespace());
+    command.args(["run", "--digest", "--seed", &seed.to_string()]).args(words);
     let child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
     child.map(|child| Running { seed, child }).map_err(|error| {
         eprintln!("cannot run {}: {error}", program.display());
@@ -166,13 +166,13 @@ pub(super) fn finish(mut running: Running) -> Ran {
 
 /// A seed in a process of its own, to its end.
 pub(super) fn ran(seed: u64, cut: &Cut) -> Option<Ran> {
-    start(seed, &cut_words(cut)).ok().map(finish)
+    start(seed, &cut_options(cut)).ok().map(finish)
 }
 
 /// A bad seed once more, with all that it has to say.
 fn again(seed: u64, cut: &Cut) -> String {
     let mut command = Command::new(program());
-    command.args(["run", "--seed", &seed.to_string()]).args(cut_words(cut).split_whitespace());
+    command.args(["run", "--seed", &seed.to_string()]).args(cut_options(cut));
     match command.output() {
         Ok(output) => {
             let (said, cried) = (output.stdout, output.stderr);

@@ -102,6 +102,41 @@ impl Ladder {
         });
     }
 
+    /// The node that carries the calls gets SIGTERM: it hands over, for at most 30 s, and stops.
+    pub fn the_node_that_carries_the_calls_is_told_to_stop(&self) {
+        let node = self.stage.borrow().members.handle(self.carrying_node()).cloned().expect("it lives");
+        self.runtime.spawn(async move {
+            node.drain(Duration::from_secs(30)).await;
+            node.stop().await;
+        });
+    }
+
+    /// An operator orders `node resume` on the node that carries the calls.
+    pub fn the_node_that_carries_the_calls_is_resumed(&self) {
+        let node = self.stage.borrow().members.handle(self.carrying_node()).cloned().expect("it lives");
+        let resume = cluster::Command::Resume(node.cluster().node());
+        self.runtime.spawn(async move { drop(node.cluster().proposer().ask(resume).await) });
+    }
+
+    /// A node that neither leads nor carries the calls is killed.
+    pub fn an_idle_node_dies(&self) {
+        self.runtime.block_on(async {
+            let Stage { world, members, .. } = &mut *self.stage.borrow_mut();
+            let mut nodes =
+                members.alive().into_iter().map(|it| (it.cluster().node(), it.cluster().status().leader));
+            let idle = nodes.find(|(node, leader)| node.0 != holder(members) && Some(*node) != *leader);
+            assert!(members.kill(world, idle.expect("one of three").0.0), "it lives");
+        });
+    }
+
+    /// All links between nodes are cut.
+    pub fn no_node_reaches_another(&self) {
+        self.runtime.block_on(async {
+            let Stage { world, members, .. } = &*self.stage.borrow();
+            members.ids().into_iter().for_each(|node| world.links.isolate(&[node]));
+        });
+    }
+
     /// All nodes hear each other again.
     pub fn the_nodes_hear_each_other_again(&self) {
         self.runtime.block_on(async { self.stage.borrow().world.links.heal_all() });

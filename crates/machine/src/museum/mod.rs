@@ -1,16 +1,13 @@
 //! The museum of planted bugs: mistakes that this project could make, each behind a switch, so that the simulation
 //! can show that it would have seen them.
 //!
-//! It is open only in builds with `--cfg banyan_museum`, and those keep their assertions. Everywhere else
-//! [`planted`] is `false` before anything runs, so that the compiler leaves nothing of a planted bug. A cfg and
-//! not a feature: features unify across a workspace, and one that plants bugs may not reach a build by accident.
+//! It is open in builds with debug assertions, so the suite's build serves it. A bug is planted by [`plant`], or by
+//! the variable `BANYAN_PLANT`. In a release build [`planted`] is a constant `false`, and the compiler leaves nothing
+//! of a planted bug.
 
 mod plants;
 
 pub use plants::PLANTS;
-
-#[cfg(all(banyan_museum, not(debug_assertions)))]
-compile_error!("planted bugs are for builds with debug assertions: the product holds none");
 
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,45 +18,47 @@ pub struct Plant {
     pub what: &'static str,
     /// Who ran into it, or which rule it breaks.
     pub lesson: &'static str,
-    /// The seed that caught it last.
-    pub seed: u64,
-    /// In which worlds it is looked for, as the command line of the simulation says it. Empty: in those of the seeds.
+    /// The options of `banyan-sim` for the worlds in which it is searched, unless a stored plan names it.
     pub world: &'static str,
+    /// The test that must fail with it, if that takes the place of the simulation.
+    pub test: Option<&'static str>,
 }
 
 /// Whether bugs can be planted in this build.
-pub const IS_OPEN: bool = cfg!(banyan_museum);
+pub const IS_OPEN: bool = cfg!(debug_assertions);
 
 /// Whether this bug is planted: asked at the place where the code would be wrong.
-#[cfg(not(banyan_museum))]
+#[cfg(not(debug_assertions))]
 #[inline(always)]
 pub const fn planted(_: &str) -> bool {
     false
 }
 
 /// Whether this bug is planted: asked at the place where the code would be wrong.
-#[cfg(banyan_museum)]
+#[cfg(debug_assertions)]
+#[inline]
 pub fn planted(name: &str) -> bool {
-    CHOSEN.get().is_some_and(|chosen| *chosen == name)
+    chosen() == Some(name)
 }
 
 /// Plants a bug, once and for the whole process; gives whether there is one of this name, and none before it.
-#[cfg(banyan_museum)]
+#[cfg(debug_assertions)]
 pub fn plant(name: &str) -> bool {
-    named(name).is_some_and(|plant| CHOSEN.set(plant.name).is_ok())
+    named(name).is_some_and(|plant| CHOSEN.set(Some(plant.name)).is_ok())
 }
 
 /// Plants nothing: this build can't.
-#[cfg(not(banyan_museum))]
+#[cfg(not(debug_assertions))]
 pub const fn plant(_: &str) -> bool {
     false
 }
 
 /// The bug that is planted in this process, by its name.
+#[inline]
 pub fn chosen() -> Option<&'static str> {
-    #[cfg(banyan_museum)]
-    return CHOSEN.get().copied();
-    #[cfg(not(banyan_museum))]
+    #[cfg(debug_assertions)]
+    return *CHOSEN.get_or_init(|| Some(named(&std::env::var("BANYAN_PLANT").ok()?)?.name));
+    #[cfg(not(debug_assertions))]
     None
 }
 
@@ -70,8 +69,8 @@ pub fn named(name: &str) -> Option<&'static Plant> {
 
 // Read by every machine of a process, and set before the first of them: an argument would change the signatures of
 // the very code that is on show.
-#[cfg(banyan_museum)]
-static CHOSEN: std::sync::OnceLock<&'static str> = std::sync::OnceLock::new();
+#[cfg(debug_assertions)]
+static CHOSEN: std::sync::OnceLock<Option<&'static str>> = std::sync::OnceLock::new();
 
 #[cfg(test)]
 mod tests {

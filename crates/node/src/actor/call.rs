@@ -131,6 +131,9 @@ impl Actor for CallActor {
         }
         let (now, wall) = self.time(state.since);
         if matches!(msg, Msg::Due) {
+            if planted("timer-outlives-its-call") {
+                state.deadline = None;
+            }
             // Another may have been set since this one passed.
             self.calls.wheel.set(state.id, state.deadline.take(), None);
             if self.is_mute(state) {
@@ -186,6 +189,9 @@ impl CallActor {
         // It may have been given up before it first ran. Nobody would take back the ports that its machine binds.
         if !self.calls.is_with(state.id, me.get_id()) && !planted("abandoned-call-begins") {
             return me.stop(None);
+        }
+        if planted("call-leaks-memory") {
+            std::hint::black_box(vec![1_u8; 2_048].leak());
         }
         let call = match begin {
             Begin::Arrival(arrival) | Begin::Inquiry(arrival, _) => {

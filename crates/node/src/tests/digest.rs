@@ -128,6 +128,27 @@ async fn fr5_a_use_of_a_nonce_counts_once_and_the_next_one_again() {
     assert_eq!(bench.node.calls(), 2);
 }
 
+/// Its nonce is used, by this very INVITE. A new challenge would make a second call of it.
+#[tokio::test]
+async fn a_retransmitted_invite_with_credentials_is_not_challenged_by_a_node_that_has_only_its_record() {
+    let (bench, shop) = bench().await;
+    shop.send(bench.sip, &invite("once", 1, shop.at)).await;
+    let answer = shop.expect("SIP/2.0 407").await;
+    let proven =
+        with(&invite("once", 2, shop.at), &SHOP.answer(header(&answer, "Proxy-Authenticate"), "INVITE", 1));
+    shop.send(bench.sip, &proven).await;
+    bench.callee.expect("INVITE ").await;
+    let call = bench.node.parts.calls.ids()[0];
+    bench.node.parts.calls.of(call).expect("live").on_its_thread(move |calls| calls.abandon(call));
+    bench.until("the node has only the record", || bench.node.calls() == 0).await;
+
+    shop.send(bench.sip, &proven).await;
+    // Requests of one peer are handled in their order.
+    shop.send(bench.sip, &invite("later", 1, shop.at)).await;
+    assert_eq!(header(&shop.expect("SIP/2.0 407").await, "Call-ID"), "later@test");
+    assert_eq!(bench.node.cluster().read(|state| state.calls().len()), 1);
+}
+
 /// Contract: no credentials or wrong ones: 407; the same again, then 403. A name that nobody has is told from one that
 /// somebody has by nothing (threat 2).
 #[tokio::test]

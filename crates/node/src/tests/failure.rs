@@ -78,6 +78,18 @@ async fn a_call_that_is_given_up_before_its_actor_has_run_binds_no_ports() {
     assert_eq!(sessions.len(), 0);
 }
 
+/// Entering a home takes time, in which the cluster may give it to another node.
+#[tokio::test]
+async fn a_home_that_the_node_no_longer_holds_is_not_opened() {
+    let bench = Bench::start().await;
+    let (parts, site) = (&bench.node.parts, &bench.node.parts.site);
+    let config = site.config.own_home().expect("a valid name");
+    let lost = cluster::Held { home: HomeId(99), name: config.name.clone(), epoch: Epoch(1) };
+    let sockets = crate::home::Sockets::bind(&site.world, &config, false).expect("free ports");
+    parts.keeper.enter(&config, &lost, sockets).await.expect("losing a home is no error");
+    assert!(parts.homes.get(lost.home).is_none());
+}
+
 #[tokio::test]
 async fn a_draining_node_takes_no_call_and_ends_those_that_stay() {
     let bench = Bench::start().await;

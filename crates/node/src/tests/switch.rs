@@ -101,3 +101,24 @@ async fn a_stranger_is_listed_with_what_it_wanted_and_what_to_do() {
     assert!(refusal.advice.contains("add it to `access.networks`"), "{}", refusal.advice);
     assert!(stranger.is_silent());
 }
+
+/// After a redirect a callee can be at an address that no gateway admits. Its BYE shows a tag that only we could make.
+#[tokio::test]
+async fn the_late_bye_of_a_callee_at_an_unknown_address_gets_481_and_a_strangers_gets_nothing() {
+    let bench = Bench::start().await;
+    let invite = request("INVITE", "over", 1, bench.caller.at, "<sip:+493012345678@127.0.0.1>", "");
+    bench.caller.send(bench.sip, &invite).await;
+    let offered = bench.callee.expect("INVITE ").await;
+    bench.callee.refuse(bench.sip, &offered, "486 Busy Here", "").await;
+    let refusal = bench.caller.expect("SIP/2.0 486").await;
+    let ack = request("ACK", "over", 1, bench.caller.at, header(&refusal, "To"), "").replace("-ack", "-1");
+    bench.caller.send(bench.sip, &ack).await;
+    bench.until("the call is over", || bench.node.calls() == 0).await;
+
+    let unknown = Peer::bind("127.0.0.9:0".parse().expect("literal")).await;
+    unknown
+        .send(bench.sip, &request("BYE", "stranger", 2, unknown.at, "<sip:a@127.0.0.1>;tag=made-up", ""))
+        .await;
+    unknown.send(bench.sip, &request("BYE", "callee", 2, unknown.at, header(&offered, "From"), "")).await;
+    assert_eq!(header(&unknown.expect("SIP/2.0 481").await, "Call-ID"), "callee@test");
+}

@@ -1,6 +1,4 @@
 //! A caller, one whole node and a callee talk in virtual time; the same seed gives the same trace.
-//!
-//! One test in this file, for the seed is the process's.
 
 use std::net::SocketAddr;
 use std::time::Duration;

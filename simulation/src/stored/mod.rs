@@ -1,0 +1,145 @@
+//! Plans as TOML files. A stored plan does not depend on the generator, so it keeps its calls and faults when that changes.
+//!
+//! Keys that have their default are left out, and a key that a file lacks has its default. So a new field of [`Plan`] must
+//! have a default that changes nothing.
+
+mod fields;
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+use toml::{Table, Value};
+
+pub(crate) use fields::{lines, mixes, text};
+
+use crate::Plan;
+
+/// A plan with the reason to keep it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Stored {
+    /// The defect that it reaches.
+    pub about: String,
+    /// The planted bug that it must catch.
+    pub plant: Option<String>,
+    /// The plan.
+    pub plan: Plan,
+}
+
+/// Why a plan can't be read or written.
+#[derive(Debug, Error)]
+pub enum StoredError {
+    /// The file.
+    #[error(transparent)]
+    File(#[from] io::Error),
+    /// Its text.
+    #[error(transparent)]
+    Read(#[from] toml::de::Error),
+    /// A value that TOML can't hold.
+    #[error(transparent)]
+    Write(#[from] toml::ser::Error),
+    /// One of the project's plans, by its name.
+    #[error("stored plan {0}: {1}")]
+    Named(String, Box<StoredError>),
+}
+
+impl Stored {
+    /// Reads a file that ends in `.toml`, or else the plan of this name in `simulation/plans`.
+    ///
+    /// # Errors
+    /// When there is no such file, or it is no plan.
+    pub fn open(name: &str) -> Result<Stored, StoredError> {
+        let path =
+            if name.ends_with(SUFFIX) { name.into() } else { folder().join(format!("{name}{SUFFIX}")) };
+        Ok(toml::from_str(&fs::read_to_string(path)?)?)
+    }
+
+    /// The plans of `simulation/plans`, sorted by their names.
+    ///
+    /// # Errors
+    /// When one can't be read.
+    pub fn all() -> Result<Vec<(String, Stored)>, StoredError> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(folder())? {
+            names.extend(entry?.file_name().to_string_lossy().strip_suffix(SUFFIX).map(str::to_owned));
+        }
+        names.sort_unstable();
+        let open = |name: String| match Stored::open(&name) {
+            Ok(stored) => Ok((name, stored)),
+            Err(error) => Err(StoredError::Named(name, Box::new(error))),
+        };
+        names.into_iter().map(open).collect()
+    }
+
+    /// Writes the file.
+    ///
+    /// # Errors
+    /// When it can't be written.
+    pub fn write(&self, path: &Path) -> Result<(), StoredError> {
+        Ok(fs::write(path, self.text()?)?)
+    }
+
+    fn text(&self) -> Result<String, toml::ser::Error> {
+        let mut file = Table::try_from(self)?;
+        if let Some(Value::Table(plan)) = file.get_mut("plan") {
+            remove_defaults(plan, &Table::try_from(Plan::default())?);
+        }
+        toml::to_string_pretty(&file)
+    }
+}
+
+fn remove_defaults(table: &mut Table, defaults: &Table) {
+    table.retain(|key, value| match (value, defaults.get(key)) {
+        (value, Some(default)) if value == default => false,
+        (Value::Table(inner), Some(Value::Table(defaults))) => {
+            remove_defaults(inner, defaults);
+            true
+        }
+        _ => true,
+    });
+}
+
+fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("plans")
+}
+
+const SUFFIX: &str = ".toml";
+
+#[cfg(test)]
+mod tests {
+    use machine::Instant;
+
+    use super::*;
+    use crate::Cut;
+    use crate::fault::{Fault, Kind, Who};
+
+    #[test]
+    fn every_drawn_plan_is_read_as_it_was_written() {
+        for seed in 1..120 {
+            let stored = Stored { about: String::new(), plant: None, plan: Plan::of(seed, &Cut::default()) };
+            let text = stored.text().expect("TOML holds it");
+            assert_eq!(toml::from_str::<Stored>(&text).as_ref(), Ok(&stored), "seed {seed}:\n{text}");
+        }
+    }
+
+    #[test]
+    fn a_plan_can_be_written_by_hand() {
+        let text = "about = 'x'\n[plan]\nnodes = 5\nfaults = ['crash 4500.25-6000 ms node 2']\n";
+        let (from, until) = (Instant::from_nanos(4_500_250_000), Instant::from_nanos(6_000_000_000));
+        let faults = vec![Fault { kind: Kind::Crash, from, until, who: Who::Node(2), amount: 0 }];
+        let read: Stored = toml::from_str(text).expect("a plan");
+        assert_eq!(read.plan, Plan { nodes: 5, faults, ..Plan::default() });
+        let error = toml::from_str::<Stored>(&text.replace("crash", "crush")).expect_err("no such fault");
+        assert!(error.to_string().contains("is not like `crash 4500-6000 ms node 2"), "{error}");
+    }
+
+    #[test]
+    fn each_plan_of_the_project_says_what_it_is_about_and_names_a_known_bug() {
+        for (name, stored) in Stored::all().expect("the plans can be read") {
+            assert!(!stored.about.is_empty(), "{name}");
+            assert!(stored.plant.is_none_or(|it| machine::museum::named(&it).is_some()), "{name}");
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Whole nodes, callers and callees in virtual time, and all that may go wrong with them.
+
+use std::process::Command;
+
+use simulation::stored::Stored;
+
+/// What the program writes, and whether it found all good.
+fn sim(arguments: &[&str]) -> (String, bool) {
+    let run = Command::new(env!("CARGO_BIN_EXE_banyan-sim")).args(arguments).output();
+    let run = run.expect("the program runs");
+    (String::from_utf8(run.stdout).expect("it writes text"), run.status.success())
+}
+
+/// What an operator does wrong, a run at a time and seldom. So each has a run of its own below.
+const MISTAKES: [&str; 5] = ["disk-wiped", "id-reused", "wrong-removed", "copy-restored", "clock-wrong"];
+
+/// A fault that meets nothing proves nothing: each kind must have taken effect, on some of the seeds.
+#[test]
+fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
+    let (said, good) = sim(&["coverage", "--seeds", "1..101", "--jobs", "4"]);
+    assert!(good, "{said}");
+    let (catalogue, _) = sim(&["faults"]);
+    let kinds = catalogue.lines().filter_map(|line| line.split(' ').next());
+    // Both ends hang up in the same moment too seldom to be asked of a hundred seeds, and these have no shards.
+    for kind in
+        kinds.filter(|kind| *kind != "glare" && !MISTAKES.contains(kind) && !kind.starts_with("shard-"))
+    {
+        let row = said.lines().find(|line| line.split(' ').next() == Some(kind)).expect("a row per kind");
+        let effects: u64 =
+            row.split_whitespace().nth(1).and_then(|count| count.parse().ok()).expect("a count");
+        assert!(effects > 0, "{kind} met nothing");
+    }
+}
+
+#[test]
+fn more_nodes_than_vote_break_no_invariant() {
+    for (nodes, seeds) in [("9", "1..7"), ("15", "7..9")] {
+        let (said, good) = sim(&["sweep", "--nodes", nodes, "--seeds", seeds, "--jobs", "2"]);
+        assert!(good, "{said}");
+    }
+}
+
+/// `cargo xtask museum` checks that each plan still catches its planted bug.
+#[test]
+fn stored_plans_break_no_invariant() {
+    let plans = Stored::all().expect("the plans can be read");
+    assert!(!plans.is_empty());
+    for (name, stored) in plans {
+        let (said, good) = sim(&["run", "--digest", "--plan", &name]);
+        assert!(good, "{name}: {}\n{said}", stored.about);
+    }
+}
+
+#[test]
+fn each_mistake_of_an_operator_takes_effect_where_it_is_the_only_trouble() {
+    for kind in MISTAKES {
+        let (said, good) = sim(&["run", "--seed", "1", "--only", kind]);
+        assert!(good && said.contains(&format!("{kind}=")), "{said}");
+    }
+}
+
+#[test]
+fn a_saved_plan_gives_the_world_of_its_seed_and_another_seed_another_timing() {
+    let file = std::env::temp_dir().join(format!("banyan-plan-{}.toml", std::process::id()));
+    let file = file.to_str().expect("a path in UTF-8");
+    assert!(sim(&["plan", "--seed", "7", "--save", file]).1);
+    let drawn = trace("7", &["--digest"]);
+    let [stored, other] = ["0", "3"].map(|seed| trace(seed, &["--digest", "--plan", file]));
+    std::fs::remove_file(file).expect("it is ours");
+    assert_eq!(stored, drawn);
+    assert_ne!(other, drawn);
+}
+
+#[test]
+fn a_planted_bug_is_caught_and_its_shrunk_plan_is_good_without_it() {
+    let file = std::env::temp_dir().join(format!("banyan-shrunk-{}.toml", std::process::id()));
+    let file = file.to_str().expect("a path in UTF-8");
+    let bug = ["--plant", "answer-before-commit"];
+    sim(&[&["shrink", "--seed", "1", "--only", "crash", "--save", file], &bug[..]].concat());
+    let stored = Stored::open(file).expect("the plan was saved");
+    let (with, without) =
+        (sim(&[&["run", "--plan", file], &bug[..]].concat()), sim(&["run", "--plan", file]));
+    std::fs::remove_file(file).expect("it is ours");
+    // Every answered call shows this bug, without any fault.
+    assert_eq!(
+        (stored.plant.as_deref(), stored.plan.faults.len(), stored.plan.calls.len()),
+        (Some(bug[1]), 0, 1)
+    );
+    assert!(!with.1 && with.0.contains("I-9") && without.1, "{with:?} {without:?}");
+}
+
+/// The digest and the figures of a good world.
+fn trace(seed: &str, more: &[&str]) -> String {
+    let (said, good) = sim(&[&["run", "--seed", seed], more].concat());
+    assert!(good, "{said}");
+    said.lines().next().and_then(|line| line.split(" trace ").nth(1)).expect("a trace").to_owned()
+}
+
+/// One seed per process: a world's chance is its process's.
+#[test]
+fn a_seed_is_one_world_in_any_process_and_another_seed_another() {
+    for seed in ["7", "13"] {
+        let first = trace(seed, &[]);
+        assert_eq!(first, trace(seed, &[]));
+        assert_eq!(first, trace(seed, &["--digest"]), "a run that keeps no lines is the same run");
+        assert_ne!(first, trace("8", &[]));
+    }
+}
+
+#[test]
+fn a_reader_that_has_gone_is_no_failure() {
+    for words in [&["faults"][..], &["plants"], &["plan", "--seed", "1"]] {
+        let (_, pipe) = std::io::pipe().expect("a pipe");
+        let ended = Command::new(env!("CARGO_BIN_EXE_banyan-sim")).args(words).stdout(pipe).status();
+        assert_eq!(ended.expect("the program runs").code(), Some(0), "{words:?}");
+    }
+}
+
+#[test]
+fn what_the_command_line_can_do_and_what_not_shows_in_the_exit_code() {
+    let code = |words: &[&str]| {
+        let run = Command::new(env!("CARGO_BIN_EXE_banyan-sim")).args(words).output();
+        run.expect("the program runs").status.code()
+    };
+    assert_eq!(code(&["faults"]), Some(0));
+    assert_eq!(code(&["plan", "--seed", "1"]), Some(0));
+    for bad in [&["run"][..], &["sweep", "--seeds", "1"], &["run", "--seed", "one"], &["dance"], &[]] {
+        assert_eq!(code(bad), Some(2), "{bad:?}");
+    }
+}
