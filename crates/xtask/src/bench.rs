@@ -3,17 +3,20 @@
 use crate::packages;
 use crate::shell::{self, Failure, Run};
 
-/// Builds the node and the bench binary with the release profile and runs the bench.
-///
-/// Release, not `ci`: assertions and overflow checks are not what users run.
+/// Runs the bench on the program that `BANYAN_BIN` names, or else on one that it builds as packages are built.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     packages::bench()?;
-    Run::cargo("build").args(["--release", "--package", "banyan"]).run()?;
+    let program = match std::env::var_os("BANYAN_BIN") {
+        Some(program) => program.into(),
+        None => {
+            Run::cargo("build").args(["--profile", "dist", "--package", "banyan"]).run()?;
+            shell::target().join("dist/banyan")
+        }
+    };
     Run::cargo("build").args(["--release", "--package", "tests", "--bin", "bench"]).run()?;
-    let release = shell::target().join("release");
-    Run::new(release.join("bench"))
+    Run::new(shell::target().join("release/bench"))
         .args(arguments)
-        .env("BANYAN_BIN", release.join("banyan"))
+        .env("BANYAN_BIN", program)
         .speaks_for_itself()
         .run()
 }

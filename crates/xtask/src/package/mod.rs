@@ -53,7 +53,7 @@ pub fn run(kinds: &[Kind], program: Option<PathBuf>) -> Result<(), Failure> {
         Some(program) => program,
         None => {
             build()?;
-            shell::target().join("release/banyan")
+            shell::target().join("dist/banyan")
         }
     };
     let release = Release::prepare(&built)?;
@@ -91,7 +91,7 @@ fn build() -> Result<(), Failure> {
     let (rust, c): (Vec<_>, Vec<_>) =
         places.map(|it| (format!("--remap-path-prefix={it}"), format!("-ffile-prefix-map={it}"))).unzip();
     Run::cargo("build")
-        .args(["--release", "--locked", "--package", "banyan", "--config"])
+        .args(["--profile", "dist", "--locked", "--package", "banyan", "--config"])
         .args([format!("build.rustflags={rust:?}")])
         .env("CFLAGS", c.join(" "))
         .env("SOURCE_DATE_EPOCH", time()?)
