@@ -10,7 +10,7 @@
 //! - [`postgres`], [`kafka`], [`webhook`]: what gets call detail records; [`collector`]: what gets traces; [`pages`]: what is
 //!   asked about callers; [`pebble`]: who gives certificates;
 //! - [`ladder`]: whole nodes in the simulated world, and telephones that do as a ladder says;
-//! - [`process`], [`console`], [`wait`], [`turn`]: children that never outlive a test, waiting without sleeping blindly, and turns;
+//! - [`process`], [`console`], [`wait`]: children that never outlive a test, and waiting for a condition;
 //! - [`source`], [`manifest`], [`ratchet`]: what the architecture test reads;
 //! - [`torture`]: messages with the verdict that an RFC wants for each.
 //!
@@ -49,7 +49,6 @@ pub mod stack;
 pub mod tone;
 pub mod torture;
 pub mod trio;
-pub mod turn;
 pub mod wait;
 pub mod webhook;
 

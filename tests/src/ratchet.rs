@@ -50,7 +50,7 @@ pub fn print(excess: &Excess) -> String {
     let mut text = String::from(
         "# What is over its limit: files of 800 lines, functions of 70, and types whose `impl` stands in more than 3 files of\n\
          # their crate. It may only shrink:\n\
-         # BANYAN_RATCHET=shrink cargo test -p tests --test architecture\n",
+         # BANYAN_RATCHET=shrink cargo xtask check architecture\n",
     );
     for (key, lines) in excess {
         // Writing to a String can't fail.
@@ -59,7 +59,7 @@ pub fn print(excess: &Excess) -> String {
     text
 }
 
-const SHRINK: &str = "run BANYAN_RATCHET=shrink cargo test -p tests --test architecture";
+const SHRINK: &str = "run BANYAN_RATCHET=shrink cargo xtask check architecture";
 
 #[cfg(test)]
 mod tests {

@@ -90,8 +90,8 @@ const CONFINED: &[(&str, &[&str], usize)] = &[
 const UNSAFE: &[&str] = &[
     "crates/syscall/src/",
     "simulation/src/entropy.rs",
-    "crates/sip/tests/allocations.rs",
-    "crates/call/tests/allocations.rs",
+    "crates/sip/tests/suite/allocations.rs",
+    "crates/call/tests/suite/allocations.rs",
 ];
 
 const FILE_LINES_MAX: usize = 800;

@@ -1,8 +1,9 @@
-//! Stages that only read: format, clippy, documentation, dependency policy.
+//! Stages that only read: format, clippy, documentation, dependency policy, scripts.
 
-use crate::deny;
+use crate::scripts;
 use crate::shell::{Failure, PROFILE, Run};
 use crate::stages::Stages;
+use crate::tools::DENY;
 
 /// `cargo xtask lint`.
 pub fn run() -> Result<(), Failure> {
@@ -10,7 +11,8 @@ pub fn run() -> Result<(), Failure> {
         .stage("format", format)
         .stage("clippy", clippy)
         .stage("docs", docs)
-        .stage("deny", deny::check)
+        .stage("deny", deny)
+        .stage("scripts", scripts::check)
         .run()
 }
 
@@ -23,20 +25,20 @@ pub fn format() -> Result<(), Failure> {
 
 /// Clippy finds nothing, tests and benches included.
 pub fn clippy() -> Result<(), Failure> {
-    clippy_run().run()
-}
-
-pub fn clippy_run() -> Run {
-    Run::cargo("clippy").args(["--profile", PROFILE, "--workspace", "--all-targets", "--", "-D", "warnings"])
+    Run::cargo("clippy")
+        .args(["--profile", PROFILE, "--workspace", "--all-targets", "--", "-D", "warnings"])
+        .run()
 }
 
 /// Every public item is documented and every link leads somewhere.
 pub fn docs() -> Result<(), Failure> {
-    docs_run().run()
-}
-
-pub fn docs_run() -> Run {
     Run::cargo("doc")
         .args(["--profile", PROFILE, "--workspace", "--no-deps"])
         .env("RUSTDOCFLAGS", "-D warnings")
+        .run()
+}
+
+/// Licences, bans and sources of every dependency. The advisory database needs a network, so it is not checked here.
+pub fn deny() -> Result<(), Failure> {
+    Run::new(DENY.program()?).args(["check", "bans", "licenses", "sources"]).run()
 }

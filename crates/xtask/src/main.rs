@@ -6,20 +6,24 @@
 
 mod alerts;
 mod bench;
+mod check;
 mod compose;
 mod corpus;
 mod demo;
-mod deny;
 mod fuzz;
 mod install;
+mod junit;
 mod lint;
 mod museum;
+mod nextest;
 mod package;
 mod packages;
 mod requirements;
+mod scripts;
 mod shell;
 mod stages;
 mod suite;
+mod tools;
 mod upgrade;
 
 use std::path::PathBuf;
@@ -49,6 +53,15 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// After each change: an incremental build, format, clippy, unit tests, ladders, a few seeds and scenarios.
+    ///
+    /// Examples: cargo xtask check, cargo xtask check dialog t30_tls
+    Check {
+        /// Run these tests instead: those of a crate, or those whose name contains the word.
+        filters: Vec<String>,
+        #[command(flatten)]
+        selection: Selection,
+    },
     /// What continuous integration runs: every stage, at its short length.
     ///
     /// Examples: cargo xtask test --only scenarios, cargo xtask test requirements
@@ -59,7 +72,7 @@ enum Command {
         #[command(flatten)]
         selection: Selection,
     },
-    /// Every stage at the full length that the shows ask for (hours are possible; nothing is timed).
+    /// Every stage at full length, with long loads, soaks and packages; it takes hours.
     ///
     /// Example: cargo xtask prove --only fuzz
     Prove {
@@ -116,7 +129,7 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         program: Option<PathBuf>,
     },
-    /// Format, clippy, documentation and dependency policy: the stages that only read.
+    /// Format, clippy, documentation, dependency policy and scripts: the stages that only read.
     ///
     /// Example: cargo xtask lint
     Lint,
@@ -146,6 +159,7 @@ struct Selection {
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
         Command::Demo { arguments } => demo::run(&arguments),
+        Command::Check { filters, selection } => run_suite(check::stages(&filters), selection),
         Command::Test { subject: Some(Subject::Requirements), .. } => requirements::run(),
         Command::Test { subject: None, selection } => {
             run_suite(suite::stages(suite::Length::Test, None), selection)

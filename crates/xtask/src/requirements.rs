@@ -6,8 +6,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::junit::{self, Outcome};
 use crate::shell::{self, Failure};
-use crate::suite;
+use crate::{check, nextest};
 
 /// Runs every test that is named for a requirement, and prints the table.
 pub fn run() -> Result<(), Failure> {
@@ -16,8 +17,12 @@ pub fn run() -> Result<(), Failure> {
     let wanted: Vec<&str> =
         tests.iter().filter(|test| !numbers(test).is_empty()).map(String::as_str).collect();
     println!("== {} tests are named for {} requirements", wanted.len(), table.requirements.len());
-    let output = suite::tests_named(&wanted)?;
-    let results = results(&output);
+    junit::clear()?;
+    nextest::build()?;
+    // The table shows each test that failed or did not run.
+    let _failure = check::selected(&check::filterset(&wanted));
+    let outcomes = junit::outcomes();
+    let results = results(&outcomes);
     let rows: Vec<Row<'_>> = table.requirements.iter().map(|it| Row::of(it, &tests, &results)).collect();
     rows.iter().for_each(|row| println!("{}", row.text()));
     let missing: Vec<&str> =
@@ -119,14 +124,10 @@ fn read(path: &Path) -> Result<String, Failure> {
     fs::read_to_string(path).map_err(|error| Failure::File { path: path.to_owned(), error })
 }
 
-/// How tests ended, by their names without modules: `test crate::module::name ... ok`.
-fn results(output: &str) -> BTreeMap<&str, &str> {
-    output.lines().filter_map(result).collect()
-}
-
-fn result(line: &str) -> Option<(&str, &str)> {
-    let (path, result) = line.strip_prefix("test ")?.split_once(" ... ")?;
-    Some((path.rsplit("::").next()?, result.trim()))
+/// How tests ended, by their names without modules.
+fn results(outcomes: &[Outcome]) -> BTreeMap<&str, &str> {
+    let verdict = |it: &Outcome| if it.passed { "ok" } else { "FAILED" };
+    outcomes.iter().filter_map(|it| Some((it.name.rsplit("::").next()?, verdict(it)))).collect()
 }
 
 /// A requirement with its tests and how each ended.
@@ -197,9 +198,10 @@ mod tests {
             "#[test]\nfn kw06_it_does() {}\nfn kw6_helper() {}\n#[tokio::test]\nasync fn t1_kw6_too() {}\n";
         let tests = tests_in(source);
         assert_eq!(tests, ["kw06_it_does", "t1_kw6_too"]);
-        let output = "running 2 tests\ntest a::kw06_it_does ... ok\ntest t1_kw6_too ... FAILED\n";
+        let outcome = |(name, passed): (&str, bool)| Outcome { name: name.to_owned(), seconds: 0.0, passed };
+        let outcomes = [("a::kw06_it_does", true), ("t1_kw6_too", false)].map(outcome);
         let rows: Vec<Row<'_>> =
-            table.requirements.iter().map(|it| Row::of(it, &tests, &results(output))).collect();
+            table.requirements.iter().map(|it| Row::of(it, &tests, &results(&outcomes))).collect();
         assert_eq!(rows[0].text(), "KW6   It fails over.\n      ok: kw06_it_does\n      FAILED: t1_kw6_too");
         assert_eq!(rows[1].text(), "PS1   It moves.\n      can't be tested here: nobody moves");
         assert_eq!(

@@ -1,10 +1,12 @@
 //! Running commands of others: where they run, what they print, how they fail.
 
+use std::cell::RefCell;
 use std::ffi::{OsStr, OsString};
 use std::fmt;
-use std::io;
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 
 /// One command to run at the root of the repository.
 #[derive(Debug)]
@@ -55,8 +57,12 @@ impl Run {
     /// # Errors
     /// When it can't be started or ends with anything but 0.
     pub fn run(&self) -> Result<(), Failure> {
-        println!("   $ {}", self.line());
-        let status = self.command().status().map_err(|error| self.unstarted(error))?;
+        note(&format!("$ {}", self.line()));
+        let mut command = self.command();
+        if let Some((output, errors)) = Background::output().zip(Background::output()) {
+            command.stdin(Stdio::null()).stdout(output).stderr(errors);
+        }
+        let status = command.status().map_err(|error| self.unstarted(error))?;
         self.judge(status)
     }
 
@@ -71,33 +77,21 @@ impl Run {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Runs the command and returns what it wrote to standard output, however it ended.
+    /// Runs the command without any output, and returns its exit code.
     ///
     /// # Errors
     /// When it can't be started.
-    pub fn hear(&self) -> Result<String, Failure> {
-        let output =
-            self.command().stderr(Stdio::inherit()).output().map_err(|error| self.unstarted(error))?;
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    }
-
-    /// Starts the command beside whatever comes next, at the lowest priority and without a word. Who needs what it makes
-    /// runs it again, and hears then why it failed.
-    ///
-    /// # Errors
-    /// When it can't be started.
-    pub fn beside(&self) -> Result<Beside, Failure> {
-        println!("   $ {} &", self.line());
-        let mut nice = Self::new("nice").args(["-n", "19"]).args([&self.program]).args(&self.arguments);
-        nice.environment.clone_from(&self.environment);
-        let mut command = nice.command();
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        command.spawn().map(Beside).map_err(|error| self.unstarted(error))
+    pub fn code(&self) -> Result<Option<i32>, Failure> {
+        Ok(self.command().output().map_err(|error| self.unstarted(error))?.status.code())
     }
 
     /// The command as the standard library knows it.
     pub fn command(&self) -> Command {
-        let mut command = Command::new(&self.program);
+        let is_idle = BACKGROUND.with_borrow(|it| it.as_ref().is_some_and(|it| it.is_idle));
+        let mut command = Command::new(if is_idle { OsStr::new("chrt") } else { &self.program });
+        if is_idle {
+            command.args(["--idle", "0"]).arg(&self.program);
+        }
         command.args(&self.arguments).current_dir(root());
         // What the cargo that started us says of our own package. Build scripts read it (ring's does), so that a cargo
         // started here would build anew what one started by hand has built.
@@ -147,22 +141,36 @@ impl Run {
     }
 }
 
-/// A command that runs beside us, for as long as this is kept.
+/// Where the commands of a stage in the background write, and at which priority they run.
 #[derive(Debug)]
-pub struct Beside(Child);
+pub struct Background {
+    /// Gets their output.
+    pub log: File,
+    /// Whether they get only the CPU time that nothing else wants.
+    pub is_idle: bool,
+}
 
-impl Beside {
-    /// Waits for its end. How it went shows who runs it again.
-    pub fn finish(mut self) {
-        let _ = self.0.wait();
+impl Background {
+    /// Applies to every command that this thread runs from now on.
+    pub fn enter(self) {
+        BACKGROUND.set(Some(self));
+    }
+
+    fn output() -> Option<File> {
+        BACKGROUND.with_borrow(|it| it.as_ref()?.log.try_clone().ok())
     }
 }
 
-impl Drop for Beside {
-    fn drop(&mut self) {
-        // It may have ended long ago, and nobody can be told anything else.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+thread_local! {
+    static BACKGROUND: RefCell<Option<Background>> = const { RefCell::new(None) };
+}
+
+/// Prints a line of the current stage: into its log, if it runs in the background.
+pub fn note(line: &str) {
+    match Background::output() {
+        // A log that can't be written shows in the next command.
+        Some(mut log) => drop(writeln!(log, "   {line}")),
+        None => println!("   {line}"),
     }
 }
 
@@ -183,6 +191,10 @@ pub enum Failure {
     Fuzz { target: String, replay: String },
     /// Requirements without a test that succeeds; the table has been printed.
     Unmet { numbers: String },
+    /// Planted bugs with which their tests do not fail.
+    Missed { plants: String },
+    /// A filter that selects no test.
+    NoTests { filter: String },
     /// A stage of a suite failed; the table has been printed.
     Stage { suite: &'static str, stage: &'static str, cause: Box<Failure> },
 }
@@ -201,6 +213,12 @@ impl fmt::Display for Failure {
                 write!(f, "fuzz target {target} found a crashing input; replay it with `{replay}`")
             }
             Self::Unmet { numbers } => write!(f, "without a test, or with one that failed: {numbers}"),
+            Self::Missed { plants } => {
+                write!(f, "not caught by their tests: {plants}. Try BANYAN_PLANT=BUG cargo xtask check TEST")
+            }
+            Self::NoTests { filter } => {
+                write!(f, "no test matches `{filter}`; give a crate or a part of a test's name")
+            }
             Self::Stage { suite, stage, cause } => {
                 write!(
                     f,
@@ -227,6 +245,11 @@ pub fn target() -> PathBuf {
 /// The node's binary in the profile that demo, tests and simulation share.
 pub fn banyan() -> PathBuf {
     target().join(PROFILE).join("banyan")
+}
+
+/// How many processes can compute at once.
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Whether a program can be found in the search path (and where Debian keeps its daemons).
@@ -273,12 +296,17 @@ mod tests {
     }
 
     #[test]
-    fn a_command_beside_us_ends_with_what_is_kept_of_it() {
-        let beside = Run::new("sleep").args(["1000"]).beside().expect("nice runs");
-        let process = PathBuf::from(format!("/proc/{}", beside.0.id()));
-        assert!(process.exists());
-        drop(beside);
-        assert!(!process.exists());
+    fn a_command_in_the_background_writes_into_its_log_at_idle_priority() {
+        let path = std::env::temp_dir().join(format!("banyan-xtask-{}", std::process::id()));
+        let background = Background { log: File::create(&path).expect("a file"), is_idle: true };
+        let run = move || {
+            background.enter();
+            Run::new("sh").args(["-c", "chrt --pid $$ >&2"]).run()
+        };
+        std::thread::spawn(run).join().expect("no panic").expect("chrt runs");
+        let log = std::fs::read_to_string(&path).expect("the log");
+        std::fs::remove_file(&path).expect("it is ours");
+        assert!(log.starts_with("   $ sh -c") && log.contains("SCHED_IDLE"), "{log}");
     }
 
     #[test]

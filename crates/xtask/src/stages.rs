@@ -1,30 +1,104 @@
-//! A list of stages: run in order, timed, ended at the first failure, summed up in a table.
+//! A list of stages: run in order or in the background, timed, ended at the first failure, summed up in a table.
 
+use std::fs::{self, File};
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use crate::shell::Failure;
+use crate::junit;
+use crate::shell::{Background, Failure};
 
 /// One stage of a suite.
-pub struct Stage {
+struct Stage {
     name: &'static str,
-    action: Box<dyn Fn() -> Result<(), Failure>>,
+    mode: Mode,
+    /// How many joins stand before it.
+    phase: usize,
+    action: Box<dyn FnOnce() -> Result<(), Failure> + Send>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Foreground,
+    Background,
+    Idle,
+}
+
+/// How a stage ended, and how long it took.
+type Ended = (Result<(), Failure>, Duration);
+
+impl Stage {
+    fn run(self) -> Ended {
+        let begun = now();
+        ((self.action)(), begun.elapsed())
+    }
+
+    /// Runs it in a thread. Its output goes to a file, which is printed if it fails.
+    fn spawn(self) -> JoinHandle<Ended> {
+        let (name, path) = (self.name, junit::folder().join(format!("{}.log", self.name)));
+        println!("\n== {name}: in the background, see {}", path.display());
+        thread::spawn(move || {
+            match File::create(&path) {
+                Ok(log) => Background { log, is_idle: self.mode == Mode::Idle }.enter(),
+                Err(error) => return (Err(Failure::File { path, error }), Duration::ZERO),
+            }
+            let ended = self.run();
+            if ended.0.is_err() {
+                print!("\n== {name}\n{}", String::from_utf8_lossy(&fs::read(path).unwrap_or_default()));
+            }
+            announce(name, ended)
+        })
+    }
+}
+
+fn announce(name: &str, ended: Ended) -> Ended {
+    println!("== {name}: {}, {}", verdict(&ended), seconds(ended.1));
+    ended
+}
+
+fn verdict(ended: &Ended) -> &'static str {
+    if ended.0.is_ok() { "ok" } else { "FAILED" }
 }
 
 /// The stages of a suite, in order.
 pub struct Stages {
     suite: &'static str,
     stages: Vec<Stage>,
+    phase: usize,
 }
+
+/// What a stage does.
+pub trait Action: FnOnce() -> Result<(), Failure> + Send + 'static {}
+
+impl<F: FnOnce() -> Result<(), Failure> + Send + 'static> Action for F {}
 
 impl Stages {
     /// An empty suite.
     pub fn new(suite: &'static str) -> Self {
-        Self { suite, stages: Vec::new() }
+        Self { suite, stages: Vec::new(), phase: 0 }
     }
 
     /// Appends a stage.
-    pub fn stage(mut self, name: &'static str, action: impl Fn() -> Result<(), Failure> + 'static) -> Self {
-        self.stages.push(Stage { name, action: Box::new(action) });
+    pub fn stage(self, name: &'static str, action: impl Action) -> Self {
+        self.push(name, Mode::Foreground, action)
+    }
+
+    /// Appends a stage that runs beside the following ones, until the next [`Stages::join`].
+    pub fn background(self, name: &'static str, action: impl Action) -> Self {
+        self.push(name, Mode::Background, action)
+    }
+
+    /// The same, with only the CPU time that nothing else wants.
+    pub fn idle(self, name: &'static str, action: impl Action) -> Self {
+        self.push(name, Mode::Idle, action)
+    }
+
+    /// The following stages wait for those in the background.
+    pub fn join(self) -> Self {
+        Self { phase: self.phase + 1, ..self }
+    }
+
+    fn push(mut self, name: &'static str, mode: Mode, action: impl Action) -> Self {
+        self.stages.push(Stage { name, mode, phase: self.phase, action: Box::new(action) });
         self
     }
 
@@ -43,6 +117,9 @@ impl Stages {
             (only.is_empty() || only.iter().any(|o| o == name)) && !skip.iter().any(|s| s == name)
         };
         self.stages.retain(|stage| wanted(stage.name));
+        if let [single] = &mut self.stages[..] {
+            single.mode = Mode::Foreground;
+        }
         Ok(self)
     }
 
@@ -53,33 +130,48 @@ impl Stages {
         }
     }
 
-    /// Runs the stages until one fails; prints the table either way.
+    /// Runs the stages until one fails; prints the slowest tests and the table either way.
     ///
     /// # Errors
     /// The first failure, with its stage.
     pub fn run(self) -> Result<(), Failure> {
-        let mut lines = Vec::new();
+        junit::clear()?;
+        let (suite, begun) = (self.suite, now());
+        let mut lines: Vec<_> = self.stages.iter().map(|it| (it.name, "not run", Duration::ZERO)).collect();
         let mut failed = None;
-        let begun = now();
-        for stage in &self.stages {
-            if failed.is_some() {
-                lines.push((stage.name, "not run", Duration::ZERO));
-                continue;
+        for (name, ended) in self.perform() {
+            for line in lines.iter_mut().filter(|line| line.0 == name) {
+                *line = (name, verdict(&ended), ended.1);
             }
-            println!("\n== {}", stage.name);
-            let stage_begun = now();
-            let outcome = (stage.action)();
-            let took = stage_begun.elapsed();
-            let verdict = if outcome.is_ok() { "ok" } else { "FAILED" };
-            println!("== {}: {verdict}, {}", stage.name, seconds(took));
-            lines.push((stage.name, verdict, took));
-            failed = outcome.err().map(|cause| (stage.name, cause));
+            failed = failed.or(ended.0.err().map(|cause| (name, Box::new(cause))));
         }
-        print!("{}", table(self.suite, &lines, begun.elapsed()));
-        match failed {
-            None => Ok(()),
-            Some((stage, cause)) => Err(Failure::Stage { suite: self.suite, stage, cause: Box::new(cause) }),
+        print!("{}{}", junit::slowest(junit::outcomes()), table(suite, &lines, begun.elapsed()));
+        failed.map_or(Ok(()), |(stage, cause)| Err(Failure::Stage { suite, stage, cause }))
+    }
+
+    /// The stages that ran. One that was started is always waited for.
+    fn perform(self) -> Vec<(&'static str, Ended)> {
+        let wait = |(name, thread): (&'static str, JoinHandle<Ended>)| {
+            (name, thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        };
+        let (mut ended, mut running, mut phase) = (Vec::new(), Vec::new(), 0);
+        for stage in self.stages {
+            if std::mem::replace(&mut phase, stage.phase) != stage.phase {
+                ended.extend(running.drain(..).map(wait));
+            }
+            if ended.iter().any(|(_, (outcome, _))| outcome.is_err()) {
+                break;
+            }
+            let name = stage.name;
+            if stage.mode == Mode::Foreground {
+                println!("\n== {name}");
+                ended.push((name, announce(name, stage.run())));
+            } else {
+                running.push((name, stage.spawn()));
+            }
         }
+        ended.extend(running.into_iter().map(wait));
+        ended
     }
 }
 
@@ -104,33 +196,41 @@ fn now() -> Instant {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
-    use std::rc::Rc;
+    use std::sync::mpsc::channel;
 
     use super::*;
     use crate::shell::Run;
 
-    fn counted(count: &Rc<Cell<u32>>) -> impl Fn() -> Result<(), Failure> + 'static {
-        let count = Rc::clone(count);
-        move || {
-            count.set(count.get() + 1);
-            Ok(())
-        }
+    fn verdicts(stages: Stages) -> Vec<(&'static str, &'static str)> {
+        fs::create_dir_all(junit::folder()).expect("a folder for logs");
+        stages.perform().iter().map(|(name, ended)| (*name, verdict(ended))).collect()
     }
 
     #[test]
     fn stages_after_a_failure_are_not_run() {
-        let ran = Rc::new(Cell::new(0));
-        let stages = Stages::new("test")
-            .stage("first", counted(&ran))
-            .stage("second", || Run::new("false").run())
-            .stage("third", counted(&ran));
-        let failure = stages.run().expect_err("the second stage fails");
-        assert_eq!(ran.get(), 1);
-        assert!(
-            failure.to_string().starts_with("test stopped at stage `second`: `false` ended"),
-            "{failure}"
+        let stages = Stages::new("test").stage("a", || Ok(())).stage("b", || Run::new("false").run());
+        assert_eq!(verdicts(stages.stage("c", || Ok(()))), [("a", "ok"), ("b", "FAILED")]);
+    }
+
+    #[test]
+    fn a_failure_names_its_stage_and_how_to_run_it_alone() {
+        let cause = Box::new(Run::new("false").run().expect_err("false fails"));
+        assert_eq!(
+            Failure::Stage { suite: "test", stage: "b", cause }.to_string(),
+            "test stopped at stage `b`: `false` ended with exit status: 1\nRun that stage alone: cargo xtask test --only b"
         );
+    }
+
+    #[test]
+    fn a_stage_in_the_background_runs_beside_the_next_and_its_failure_ends_the_suite_at_the_join() {
+        let (tell, told) = channel::<()>();
+        let stages = Stages::new("test")
+            .background("waits", move || told.recv().map_or(Ok(()), |()| Run::new("false").run()))
+            .stage("tells", move || tell.send(()).or(Ok(())))
+            .join()
+            .stage("later", || Ok(()));
+        assert_eq!(verdicts(stages), [("tells", "ok"), ("waits", "FAILED")]);
+        fs::remove_file(junit::folder().join("waits.log")).expect("it wrote a log");
     }
 
     #[test]
@@ -142,11 +242,9 @@ mod tests {
 
     #[test]
     fn only_and_skip_choose_together() {
-        let ran = Rc::new(Cell::new(0));
-        let stages = Stages::new("test").stage("a", counted(&ran)).stage("b", counted(&ran));
+        let stages = Stages::new("test").stage("a", || Ok(())).stage("b", || Ok(())).stage("c", || Ok(()));
         let both = ["a".to_owned(), "b".to_owned()];
-        stages.select(&both, &["b".to_owned()]).expect("both are known").run().expect("a succeeds");
-        assert_eq!(ran.get(), 1);
+        assert_eq!(verdicts(stages.select(&both, &["b".to_owned()]).expect("both are known")), [("a", "ok")]);
     }
 
     #[test]

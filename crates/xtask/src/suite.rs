@@ -1,18 +1,18 @@
 //! The suite: the same stages for `test` (what continuous integration runs) and `prove` (full lengths).
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::shell::{self, Beside, Failure, PROFILE, Run};
+use crate::nextest::{self, Tests};
+use crate::shell::{Failure, PROFILE, Run};
 use crate::stages::Stages;
-use crate::{alerts, compose, corpus, deny, fuzz, install, lint, museum, package, packages, upgrade};
+use crate::{alerts, compose, corpus, fuzz, install, lint, museum, package, packages, scripts, upgrade};
 
 /// How long the stages with a length take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Length {
     /// Short: seconds each.
     Test,
-    /// As long as the shows say.
+    /// Full.
     Prove,
 }
 
@@ -25,28 +25,42 @@ impl Length {
     }
 }
 
-/// All stages, cheapest answer first; what `clippy`, `docs` and `deny` need is built beside the scenarios, which mostly
-/// wait. `corpus` is where the messages of RFC 4475 and 5118 are, for who has them.
+/// The rules of ARCHITECTURE.md, as a filterset.
+const ARCHITECTURE: &str = "(package(=tests) & test(/^architecture::/))";
+/// Real nodes between real peers.
+pub const SCENARIOS: &str = "(package(=tests) & test(/^scenarios::/))";
+/// Whole worlds in virtual time: they need no particular share of the CPU.
+const WORLDS: &str = "(binary_id(=simulation::suite) | package(=tests) & test(/^ladders::/))";
+/// The scenario that needs the program of the first release.
+pub const UPGRADE: &str = "test(::t70_upgrade::)";
+
+/// All stages. The scenarios mostly wait, so whatever only computes runs beside them. `corpus` is where the messages of
+/// RFC 4475 and 5118 are, for who has them.
 pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
     let stages = Stages::new(length.suite())
-        .stage("packages", packages::tests)
+        .background("packages", packages::tests)
         .stage("format", lint::format)
-        .stage("build", build)
-        .stage("unit", unit)
-        .stage("docs-examples", doc_tests)
-        .stage("architecture", || tests_of("architecture").run())
-        .stage("simulation", simulation)
+        .stage("build", nextest::build)
+        .join()
+        .stage("unit", || {
+            Tests::new("default", format!("not ({ARCHITECTURE} | {SCENARIOS} | {WORLDS})")).run()
+        })
+        .stage("architecture", || Tests::new("default", ARCHITECTURE).run())
+        .idle("clippy", lint::clippy)
+        .idle("simulation", || Tests::new("simulation", WORLDS).run())
+        .idle("docs", lint::docs)
+        .idle("docs-examples", || nextest::workspace("test").args(["--doc"]).run())
+        .idle("deny", lint::deny)
+        .idle("scripts", scripts::check)
         .stage("scenarios", move || scenarios(length))
-        .stage("clippy", lint::clippy)
-        .stage("docs", lint::docs)
-        .stage("deny", deny::check);
+        .join();
     let stages = match corpus {
         Some(corpus) => stages.stage("corpus", move || corpus::check(&corpus)),
         None => stages,
     };
     match length {
         Length::Test => stages,
-        // Their instrumented builds take minutes. What the fuzz targets assert, seeded tests of each crate assert, too.
+        // Each takes minutes. What the fuzz targets assert, seeded tests of each crate assert, too.
         Length::Prove => stages
             .stage("alerts", alerts::check)
             .stage("install", install::check)
@@ -66,128 +80,21 @@ pub fn product() -> Result<(), Failure> {
     Run::cargo("build").args(["--profile", PROFILE, "--package", "banyan"]).run()
 }
 
-/// Everything at once, as all stages after this one want it. The product alone would have other features, and its
-/// crates would be built twice; that none of a test crate reaches it, the architecture test holds. Benches are not run
-/// here: stage `clippy` reads them.
-fn build() -> Result<(), Failure> {
-    let targets = ["--lib", "--bins", "--tests", "--examples"];
-    cargo("build").args(targets).run()
-}
-
-/// Cargo for the whole workspace: another selection of packages would unify features in another way and build the same
-/// crates again.
-fn cargo(subcommand: &str) -> Run {
-    let compiler = shell::root().join("crates/xtask/rustc");
-    Run::cargo(subcommand).args(["--profile", PROFILE, "--workspace"]).env("RUSTC_WRAPPER", compiler)
-}
-
-fn unit() -> Result<(), Failure> {
-    workspace_test().args(["--lib", "--bins"]).run()
-}
-
-fn doc_tests() -> Result<(), Failure> {
-    workspace_test().args(["--doc"]).run()
-}
-
-/// Whole nodes in virtual time, and the crates' tests from outside. Ladders run the same nodes.
-fn simulation() -> Result<(), Failure> {
-    let names = outside_tests()?;
-    let chosen = names.iter().map(String::as_str).chain(["ladders"]).flat_map(|name| ["--test", name]);
-    workspace_test().args(chosen).run()
-}
-
-/// The names of all crates' tests from outside but those of `tests`. Not `--exclude`: that is another selection of packages.
-fn outside_tests() -> Result<BTreeSet<String>, Failure> {
-    let root = shell::root();
-    let crates = entries(&root.join("crates"))?;
-    let mut names = BTreeSet::new();
-    for home in crates.into_iter().chain([root.join("cluster"), root.join("simulation")]) {
-        let folder = home.join("tests");
-        let files = if folder.is_dir() { entries(&folder)? } else { Vec::new() };
-        let tests = files
-            .iter()
-            .filter(|it| it.extension().is_some_and(|it| it == "rs") || it.join("main.rs").is_file());
-        names.extend(tests.filter_map(|it| Some(it.file_stem()?.to_string_lossy().into_owned())));
-    }
-    Ok(names)
-}
-
-fn entries(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let failed = |error| Failure::File { path: folder.to_owned(), error };
-    let entries = std::fs::read_dir(folder).map_err(failed)?;
-    entries.map(|entry| Ok(entry.map_err(failed)?.path())).collect()
-}
-
-/// Scenarios against the binary that stage `build` left. They mostly wait, so several share the machine, and what the
-/// stages after them need is built meanwhile; then come those that load the machine.
 fn scenarios(length: Length) -> Result<(), Failure> {
-    let program = scenario_program()?;
-    let run = |threads: &str| scenario_run(&program, length).args(["--test-threads", threads]);
-    let builds: Vec<Run> =
-        deny::install().into_iter().chain([lint::clippy_run(), lint::docs_run()]).collect();
-    let builds: Vec<Beside> = builds.iter().map(Run::beside).collect::<Result<_, _>>()?;
-    run("5").args(ALONE.iter().chain(&[UPGRADE]).flat_map(|name| ["--skip", name])).run()?;
-    builds.into_iter().for_each(Beside::finish);
-    run("1").args(ALONE).run()
+    match length {
+        Length::Test => Tests::new("scenarios", SCENARIOS).run(),
+        Length::Prove => Tests::new("prove", format!("{SCENARIOS} - {UPGRADE}")).run_with(at_full_length),
+    }
 }
 
 /// A rolling upgrade, from the first release to this program.
 fn upgrade_from_the_first() -> Result<(), Failure> {
     let first = upgrade::first_release()?;
-    scenario_run(&scenario_program()?, Length::Prove).args([UPGRADE]).env("BANYAN_FIRST", first).run()
+    Tests::new("prove", UPGRADE).run_with(|run| at_full_length(run).env("BANYAN_FIRST", first))
 }
 
-fn scenario_run(program: &Path, length: Length) -> Run {
-    let run = Run::new(program).env("BANYAN_BIN", shell::banyan());
-    match length {
-        Length::Test => run,
-        // Uncaptured: two hundred kills take minutes, and each says that it was survived.
-        Length::Prove => run.args(["--nocapture"]).env("BANYAN_PROVE", "1"),
-    }
-}
-
-/// Runs the tests with these names, and gives what they print, whether they succeed or not.
-pub fn tests_named(names: &[&str]) -> Result<String, Failure> {
-    build()?;
-    let others = outside_tests()?;
-    let others = others.iter().map(String::as_str).chain(["ladders"]).flat_map(|name| ["--test", name]);
-    let run = workspace_test().args(["--no-fail-fast", "--lib", "--bins"]).args(others).args(["--"]);
-    let mut output = run.args(names).hear()?;
-    let program = scenario_program()?;
-    let alone = ALONE.iter().flat_map(|name| ["--skip", name]);
-    output +=
-        &scenario_run(&program, Length::Test).args(["--test-threads", "5"]).args(alone).args(names).hear()?;
-    let is_left = |name: &&&str| !output.contains(&format!("{name} ... "));
-    let left: Vec<&&str> = names.iter().filter(is_left).collect();
-    if !left.is_empty() {
-        output += &scenario_run(&program, Length::Test).args(["--test-threads", "1"]).args(left).hear()?;
-    }
-    Ok(output)
-}
-
-/// The scenarios as a program. `cargo test` would wait for the builds beside it before it starts them.
-fn scenario_program() -> Result<PathBuf, Failure> {
-    let built = tests_of("scenarios").args(["--no-run", "--message-format", "json"]).read()?;
-    let mut target = built.lines().filter(|line| line.contains("\"name\":\"scenarios\""));
-    let found = target.find_map(|line| line.split_once("\"executable\":\"")?.1.split('"').next());
-    let unknown =
-        || Failure::Unknown { what: "test program", name: "scenarios".to_owned(), known: Vec::new() };
-    found.map(PathBuf::from).ok_or_else(unknown)
-}
-
-/// Scenarios that want the machine to themselves.
-const ALONE: [&str; 5] = ["t10_", "t50_flood", "t60_exact", "t60_full_disk", "t60_held"];
-
-/// The scenario that needs the program of the first release.
-const UPGRADE: &str = "t70_upgrade";
-
-/// One file of `tests/tests`.
-fn tests_of(name: &str) -> Run {
-    workspace_test().args(["--test", name])
-}
-
-fn workspace_test() -> Run {
-    cargo("test")
+fn at_full_length(run: Run) -> Run {
+    run.env("BANYAN_PROVE", "1")
 }
 
 #[cfg(test)]
@@ -202,17 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn tests_from_outside_are_found_by_their_files_and_those_of_the_process_are_not_among_them() {
-        let names = outside_tests().expect("the repository can be read");
-        for name in ["three_nodes", "suite", "http", "allocations"] {
-            assert!(names.contains(name), "{names:?}");
-        }
-        // What a test has beside itself is no test.
-        assert!(!names.contains("scenarios") && !names.contains("support"), "{names:?}");
-    }
-
-    #[test]
-    fn what_takes_a_build_of_its_own_is_a_stage_of_prove_alone() {
+    fn what_takes_minutes_is_a_stage_of_prove_alone() {
         for only in ["museum", "fuzz", "upgrade"].map(|name| [name.to_owned()]) {
             assert!(stages(Length::Test, None).select(&only, &[]).is_err());
             assert!(stages(Length::Prove, None).select(&only, &[]).is_ok());

@@ -31,11 +31,7 @@ impl Net {
     /// # Panics
     /// Where this process may not.
     pub fn build(hosts: &[&str]) -> Net {
-        assert!(rustix::process::geteuid().is_root(), "network namespaces need root");
-        clear_leftovers();
-        let number = MADE.fetch_add(1, Ordering::Relaxed);
-        let prefix = format!("{MARK}{}-{number}", std::process::id());
-        let net = Net { prefix, hosts: hosts.iter().map(|host| (*host).to_owned()).collect() };
+        let net = Net { prefix: unused_name(), hosts: hosts.iter().map(|host| (*host).to_owned()).collect() };
         let bridge = net.namespace(BRIDGE);
         ip(&["netns", "add", &bridge]);
         ip(&["-n", &bridge, "link", "add", "br0", "type", "bridge"]);
@@ -150,6 +146,29 @@ impl Drop for Net {
     fn drop(&mut self) {
         self.hosts.iter().map(String::as_str).chain([BRIDGE]).for_each(|host| remove(&self.namespace(host)));
     }
+}
+
+/// Moves this thread, and the threads and processes that it starts later, into a new namespace with only a loopback
+/// interface. For scenarios whose peers can only use 127.0.0.1.
+///
+/// # Panics
+/// Where this process may not.
+pub fn isolate() {
+    let space = unused_name();
+    ip(&["netns", "add", &space]);
+    enter(&space);
+    // Without its name, the namespace ends with the last thread in it.
+    ip(&["netns", "del", &space]);
+    ip(&["link", "set", "lo", "up"]);
+    // Without a default route linphone decides after five seconds that it is offline. This one leads nowhere.
+    ip(&["addr", "add", "198.51.100.1/32", "dev", "lo"]);
+    ip(&["route", "add", "default", "dev", "lo", "src", "198.51.100.1"]);
+}
+
+fn unused_name() -> String {
+    assert!(rustix::process::geteuid().is_root(), "network namespaces need root");
+    clear_leftovers();
+    format!("{MARK}{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Moves this thread onto a host.

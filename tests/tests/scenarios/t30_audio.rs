@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use tests::baresip::Telephone;
+use tests::netns;
 use tests::node::Node;
 use tests::sipp::Transport;
-use tests::turn;
 
 /// Far apart, and no harmonics of one another.
 const ALICE_HERTZ: f64 = 440.0;
@@ -13,13 +13,13 @@ const BOB_HERTZ: f64 = 1_100.0;
 
 #[test]
 fn t30_two_telephones_hear_each_other_over_udp() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     both_hear_each_other(Transport::Udp);
 }
 
 #[test]
 fn t30_two_telephones_hear_each_other_over_tcp() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     both_hear_each_other(Transport::Tcp);
 }
 

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use tests::baresip::Telephone;
 use tests::linphone::Linphone;
+use tests::netns;
 use tests::node::Node;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::{Sipp, Transport};
-use tests::turn;
 use tests::wait;
 
-use crate::t30_audio::assert_heard;
+use crate::scenarios::t30_audio::assert_heard;
 
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
@@ -31,7 +31,7 @@ fn office_by_digest(node: &Node) -> String {
 /// FR4 with SIPp: each call is challenged once and let in; with a wrong password none is.
 #[test]
 fn fr4_fr43_sipp_calls_with_its_password_and_not_with_another() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let node = Node::with_resources(office_by_digest);
     let dir = node.dir().to_owned();
     let mut carrier = Sipp::callee(&dir, "uas", callee(&node), Transport::Udp).start();
@@ -73,7 +73,7 @@ fn fr4_fr43_sipp_calls_with_its_password_and_not_with_another() {
 /// Issue 5, "Shows" 1, over UDP: both register with the accounts of one trunk, and hear each other both ways.
 #[test]
 fn t30_fr43_two_telephones_register_and_call_each_other() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     for (caller, callee) in [("alice", "bob"), ("bob", "alice")] {
         let mut node = Node::at_localhost();
         let dir = node.dir().to_owned();
@@ -124,7 +124,7 @@ fn t30_fr43_two_telephones_register_and_call_each_other() {
 /// Issue 5, "Shows" 1: linphone's command-line client does the same.
 #[test]
 fn t30_fr43_two_linphones_register_and_call_each_other() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
     node.start();

@@ -16,7 +16,7 @@ use tests::node::Node;
 use tests::sipp::Transport;
 use tests::stack::{Stack, Telephone};
 use tests::trio::{Setup, Trio};
-use tests::{baresip, source, tone, turn};
+use tests::{baresip, netns, source, tone};
 
 const DESK: &str = "+31201110001";
 const KEYS: &str = "0123456789*#ABCD";
@@ -24,7 +24,7 @@ const KEYS: &str = "0123456789*#ABCD";
 /// baresip plays keys as tones of 50 ms; Asterisk's stack sends and reads telephone-events.
 #[test]
 fn t30_digits_are_tones_here_and_events_there() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
     let mut caller = baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, 440.0);

@@ -10,7 +10,7 @@ use tests::node::Node;
 use tests::sipp::Transport;
 use tests::stack::{Stack, Telephone};
 use tests::trio::{Setup, Trio};
-use tests::{baresip, http, tone, turn, wait};
+use tests::{baresip, http, netns, tone, wait};
 
 const MENU: &str = "+31201110001";
 const CALLER_HERTZ: f64 = 440.0;
@@ -69,7 +69,7 @@ fn t30_flow_fl21_a_caller_that_presses_nothing_is_handed_back() {
 /// A telephone whose keys are heard in its audio alone: baresip plays a file with the tones of 1.
 #[test]
 fn t30_flow_hears_a_key_as_tones() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
     let mut caller = baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, CALLER_HERTZ);

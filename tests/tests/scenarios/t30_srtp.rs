@@ -12,11 +12,11 @@ use tests::certificate::Authority;
 use tests::node::Node;
 use tests::record::Record;
 use tests::sipp::Transport;
-use tests::{tone, turn};
+use tests::{netns, tone};
 
-use crate::t30_audio::assert_heard;
-use crate::t30_takeover::await_version;
-use crate::t30_tls::section;
+use crate::scenarios::t30_audio::assert_heard;
+use crate::scenarios::t30_takeover::await_version;
+use crate::scenarios::t30_tls::section;
 
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
@@ -71,7 +71,7 @@ impl Stage {
 
 #[test]
 fn ex11_two_telephones_speak_srtp_over_tls_each_with_keys_of_its_own() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let mut stage = Stage::new();
     let mut alice = stage.telephone("alice", Transport::Tls, Some("srtp-mand"));
     let mut bob = stage.telephone("bob", Transport::Tls, Some("srtp-mand"));
@@ -96,7 +96,7 @@ fn ex11_two_telephones_speak_srtp_over_tls_each_with_keys_of_its_own() {
 
 #[test]
 fn ex11_srtp_on_one_leg_and_rtp_on_the_other() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let mut stage = Stage::new();
     let mut alice = stage.telephone("alice", Transport::Tls, Some("srtp-mand"));
     let mut bob = stage.telephone("bob", Transport::Udp, None);

@@ -9,14 +9,14 @@ use tests::certificate::Authority;
 use tests::collector::Collector;
 use tests::http;
 use tests::linphone::Linphone;
+use tests::netns;
 use tests::node::Node;
 use tests::sipp::Transport;
 use tests::trio::{Setup, Trio};
-use tests::turn;
 use tests::{tone, wait};
 
-use crate::t30_tls::section;
-use crate::t30_trace::{Tapes, assert_whole};
+use crate::scenarios::t30_tls::section;
+use crate::scenarios::t30_trace::{Tapes, assert_whole};
 
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
@@ -24,20 +24,20 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
 fn t30_a_call_between_accounts_over_udp_outlives_its_node() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     outlives(Transport::Udp);
 }
 
 #[test]
 fn t30_a_call_between_accounts_over_tcp_outlives_its_node() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     outlives(Transport::Tcp);
 }
 
 /// The keys of SRTP are in the record: whoever takes the call over goes on under them.
 #[test]
 fn t30_a_call_between_accounts_over_tls_with_srtp_outlives_its_node() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     outlives(Transport::Tls);
 }
 
@@ -125,7 +125,7 @@ fn registered(trio: &Trio, name: &str) -> bool {
 /// linphone's command-line client does the same over UDP.
 #[test]
 fn t30_a_call_between_two_linphones_outlives_its_node() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let setup = Setup { homes: 1, ..Setup::default() };
     let mut trio = Trio::start(&setup, |_| house(Transport::Udp));
     let home = trio.home(1);

@@ -10,13 +10,13 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 use tests::baresip::Telephone;
 use tests::certificate::Authority;
+use tests::netns;
 use tests::node::Node;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
-use tests::turn;
 use tests::wait;
 
-use crate::t30_audio::assert_heard;
+use crate::scenarios::t30_audio::assert_heard;
 
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
@@ -26,7 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// gets another certificate.
 #[test]
 fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replaced() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
     let authority = Authority::new(&dir);
@@ -80,7 +80,7 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
 /// A carrier that proves its name is called; one that can't is not, and the log says what to do about it.
 #[test]
 fn t30_a_carrier_is_called_over_tls_if_it_proves_who_it_is() {
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let mut node = Node::new();
     let dir = node.dir().to_owned();
     let (authority, other) =

@@ -11,10 +11,10 @@ use tests::record::Record;
 use tests::sipp::{Sipp, Transport};
 use tests::stack::{Account, Stack, Telephone};
 use tests::trio::{Setup, Trio};
-use tests::{baresip, source, tone, turn, wait};
+use tests::{baresip, netns, source, tone, wait};
 
-use crate::t30_flow::{FIRST_HERTZ, SECOND_HERTZ, await_flows, hears, put_prompt_as};
-use crate::t30_stacks::{hang_up, hear_each_other};
+use crate::scenarios::t30_flow::{FIRST_HERTZ, SECOND_HERTZ, await_flows, hears, put_prompt_as};
+use crate::scenarios::t30_stacks::{hang_up, hear_each_other};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 const NEAR_HERTZ: f64 = 440.0;
@@ -144,7 +144,7 @@ fn t60_example_flowroute_is_called_with_a_tech_prefix() {
 #[test]
 fn t60_example_exotel_delivers_over_tcp() {
     const NUMBER: &str = "+911140000001";
-    let _turn = turn::at_localhost();
+    netns::isolate();
     let stage = Stage::new("exotel", Node::at_localhost(), &[("192.0.2.40", Ipv4Addr::LOCALHOST)]);
     let dir = stage.node.dir();
     let mut pbx = baresip::Telephone::new(dir, NUMBER, 5070, 30_200, Transport::Tcp, FAR_HERTZ);

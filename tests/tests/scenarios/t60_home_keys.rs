@@ -15,7 +15,7 @@ use tests::sipp::Transport;
 use tests::trio::{Setup, Trio, items};
 use tests::wait;
 
-use crate::t30_identity::{Call, bind, line, receive};
+use crate::scenarios::t30_identity::{Call, bind, line, receive};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 

@@ -17,7 +17,7 @@ use tests::sipp::Transport;
 use tests::trio::items;
 use tests::{http, wait};
 
-use crate::t30_identity::{Call, bind, line, receive};
+use crate::scenarios::t30_identity::{Call, bind, line, receive};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 

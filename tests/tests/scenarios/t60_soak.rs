@@ -42,13 +42,13 @@ impl Taken {
     }
 }
 
-/// A while first, in which pools fill. At full length a hundred calls a second for thirty minutes.
+/// A warm-up first, in which pools fill. Then 24,000 calls, or at full length 180,000 in thirty minutes.
 #[test]
 fn t60_after_a_long_load_everything_is_where_it_was() {
     // The memory for traces is full before the load begins.
     let setup = Setup { more: "\n[trace]\nbytes = 1000000\n".to_owned(), ..Setup::default() };
     let trio = Trio::start(&setup, office);
-    let (rate, seconds) = length((50, 5), (100, 1_800));
+    let (rate, seconds) = length((200, 120), (100, 1_800));
     let load = |seconds: u32| {
         let figures = Load::start(trio.home(1), trio.pbx(), (rate * seconds, rate), 1.0).figures();
         assert_eq!(
@@ -70,9 +70,9 @@ fn t60_after_a_long_load_everything_is_where_it_was() {
         // A connection may stand that did not.
         assert!(after.descriptors <= before.descriptors + 4, "{before:?} {after:?}");
         assert!(after.threads <= before.threads + 2, "{before:?} {after:?}");
-        // The allocator keeps pages; what leaks for each call would be more than this by far.
+        // Bytes for each call, with what the allocator keeps. The planted bug `call-leaks-memory` leaks 2,048.
         let more = after.resident_kib.saturating_sub(before.resident_kib);
-        assert!(more < length(32 << 10, 64 << 10), "{before:?} {after:?}");
+        assert!(more < u64::from(rate * seconds * length(1_024, 360) / 1_024), "{before:?} {after:?}");
     }
     let placed = (rate * (WARM + seconds)) as usize;
     assert_eq!(trio.node(1).cdrs().len(), placed);
@@ -82,5 +82,5 @@ fn t60_after_a_long_load_everything_is_where_it_was() {
 /// What a late packet of a call may still reach rests for a while.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// In seconds.
-const WARM: u32 = 5;
+/// In seconds: longer than the 32 s for which a call that has ended is remembered.
+const WARM: u32 = 60;

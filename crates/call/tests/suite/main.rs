@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)] // What fails here fails a test.
 
+mod allocations;
 mod ladder;
 mod peers;
 mod t10_basic;

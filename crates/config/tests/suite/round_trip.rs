@@ -6,7 +6,7 @@ use config::{
 };
 use trunk::{Change, Kind, Resource, Resources};
 
-const SAMPLE: &str = include_str!("../../../deploy/resources.toml");
+const SAMPLE: &str = include_str!("../../../../deploy/resources.toml");
 
 /// Every table and nearly every key, away from its default.
 const FULL: &str = r#"

@@ -7,9 +7,8 @@ use std::cell::Cell;
 
 use trunk::settings::MediaMode;
 
+#[path = "../course/mod.rs"]
 mod course;
-#[path = "suite/ladder/mod.rs"]
-mod ladder;
 
 struct Counting;
 

@@ -1,5 +1,5 @@
-//! Scenarios: a real `banyan server` between real peers. One binary, one module a subject, run one at a time
-//! (`cargo xtask test --only scenarios`); `cargo xtask prove` runs them at full length.
+//! Scenarios: a real `banyan server` between real peers. Each has addresses or a network namespace of its own, so
+//! many run at once (`.config/nextest.toml`). `cargo xtask prove` runs them at full length.
 //!
 //! `t10_` basic, `t20_` members, homes that move and calls that do, `t30_` special, `t50_` faults, `t60_` three nodes.
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-#[path = "support/probe.rs"]
+#[path = "../support/probe.rs"]
 mod probe;
 
 fn corpus() -> Vec<Vec<u8>> {

@@ -7,4 +7,5 @@
 mod t50_failover;
 mod t50_glare;
 mod t50_hold;
+mod t50_stop;
 mod t50_takeover;

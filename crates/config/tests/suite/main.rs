@@ -1,0 +1,5 @@
+//! Resource and node files, read and printed through the public interface.
+
+mod mistakes;
+mod node_mistakes;
+mod round_trip;

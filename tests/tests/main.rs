@@ -1,0 +1,5 @@
+//! Tests of the whole, as one program.
+
+mod architecture;
+mod ladders;
+mod scenarios;
