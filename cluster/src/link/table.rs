@@ -56,6 +56,8 @@ pub(super) struct Link {
     pub(super) serial: u64,
     pub(super) lanes: Arc<Lanes>,
     connection: Connection,
+    /// Whether the higher id dialled it.
+    is_second: bool,
 }
 
 /// A lane per purpose, in the order of [`Purpose::ALL`].
@@ -172,12 +174,14 @@ impl Table {
         let mut state = lock(&self.state);
         let serial = state.serial + 1;
         let is_second = dialled_by > node.min(self.node);
-        if is_second && state.peers.get(&node).is_some_and(|member| member.link.is_some()) {
+        let before = state.peers.get(&node).and_then(|member| Some(member.link.as_ref()?.is_second));
+        if is_second && before.is_some() {
             return None;
         }
-        state.part(node, Refusal::Twin);
+        // Where both ends dialled, the second connection is no sign of another process. A real twin dials again.
+        state.part(node, if before == Some(true) { Refusal::Linked } else { Refusal::Twin });
         let member = state.peers.get_mut(&node)?;
-        let link = Link { serial, lanes: Arc::default(), connection };
+        let link = Link { serial, lanes: Arc::default(), connection, is_second };
         member.link = Some(link.clone());
         member.refusal = None;
         info!(node, at = %link.connection.remote_address(), "linked");

@@ -357,6 +357,21 @@ async fn a_node_that_was_removed_hears_so_and_the_next_free_id() {
     }
 }
 
+/// Both ends dial at once after a restart. Here a second process makes the lower id's connection come later.
+#[tokio::test]
+async fn a_connection_that_the_higher_id_dialled_gives_way_without_a_warning_of_a_twin() {
+    let mut one = Node::with(LinkConfig { waits: true, ..config(1, OURS) });
+    let mut two = Node::start(2, OURS);
+    one.quic.set_peers(&[]);
+    two.quic.set_peers(&[one.peer()]);
+    one.sees(LinkEvent::Up(2)).await;
+    two.sees(LinkEvent::Up(1)).await;
+    let later = Node::start(1, OURS);
+    later.quic.set_peers(&[two.peer()]);
+    one.sees(LinkEvent::Down(2)).await;
+    assert_eq!(one.quic.refusal(2), Some(Refusal::Linked));
+}
+
 #[tokio::test]
 async fn of_two_processes_with_one_id_the_newer_is_linked_and_the_other_told() {
     let (mut one, mut two) = pair().await;
