@@ -31,6 +31,8 @@ const ARCHITECTURE: &str = "(package(=tests) & test(/^architecture::/))";
 pub const SCENARIOS: &str = "(package(=tests) & test(/^scenarios::/))";
 /// Whole worlds in virtual time: they need no particular share of the CPU.
 const WORLDS: &str = "(binary_id(=simulation::suite) | package(=tests) & test(/^ladders::/))";
+/// Two hundred worlds that test the simulation itself. That each fault takes effect, the hundred seeds check too.
+const BITES: &str = "test(/^bites::/)";
 /// The scenario that needs the program of the first release.
 pub const UPGRADE: &str = "test(::t70_upgrade::)";
 
@@ -42,13 +44,12 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         .stage("format", lint::format)
         .stage("build", nextest::build)
         .join()
+        .idle("clippy", lint::clippy)
         .stage("unit", || {
             Tests::new("default", format!("not ({ARCHITECTURE} | {SCENARIOS} | {WORLDS})")).run()
         })
         .stage("architecture", || Tests::new("default", ARCHITECTURE).run())
-        .idle("clippy", lint::clippy)
-        .idle("simulation", || Tests::new("simulation", WORLDS).run())
-        .idle("docs", lint::docs)
+        .idle("simulation", move || simulation(length))
         .idle("docs-examples", || nextest::workspace("test").args(["--doc"]).run())
         .idle("deny", lint::deny)
         .idle("scripts", scripts::check)
@@ -62,6 +63,7 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         Length::Test => stages,
         // Each takes minutes. What the fuzz targets assert, seeded tests of each crate assert, too.
         Length::Prove => stages
+            .stage("docs", lint::docs)
             .stage("alerts", alerts::check)
             .stage("install", install::check)
             .stage("twice", package::check)
@@ -78,6 +80,13 @@ const FUZZ_SECONDS: u32 = 300;
 /// The node as users get it: alone, so that no feature of a test crate reaches it.
 pub fn product() -> Result<(), Failure> {
     Run::cargo("build").args(["--profile", PROFILE, "--package", "banyan"]).run()
+}
+
+fn simulation(length: Length) -> Result<(), Failure> {
+    match length {
+        Length::Test => Tests::new("simulation", format!("{WORLDS} - {BITES}")).run(),
+        Length::Prove => Tests::new("simulation", WORLDS).run(),
+    }
 }
 
 fn scenarios(length: Length) -> Result<(), Failure> {

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use simulation::variety::Variety;
+
 /// The trace of a seed's world, which must be a good one.
 fn trace(seed: u64) -> String {
     let file = std::env::temp_dir().join(format!("banyan-accounts-{}-{seed}", std::process::id()));
@@ -25,8 +27,7 @@ fn count(trace: &str, words: &[&str]) -> usize {
 
 #[test]
 fn nodes_register_callees_challenge_the_pbx_is_called_and_the_stranger_knocks_in_vain() {
-    let all: String = SEEDS.into_iter().map(trace).collect();
-    for (what, words) in [
+    let mut missing = vec![
         ("node 1 registers", &["put@1 ", "> 10.0.4.1:5060", "REGISTER"][..]),
         ("node 2 registers", &["put@2 ", "> 10.0.4.1:5060", "REGISTER"]),
         ("node 3 registers", &["put@3 ", "> 10.0.4.1:5060", "REGISTER"]),
@@ -38,11 +39,18 @@ fn nodes_register_callees_challenge_the_pbx_is_called_and_the_stranger_knocks_in
         ("a callee challenges", &["put@0 10.0.2.", "407 Proxy"]),
         ("the stranger knocks", &["put@0 10.0.6.66", "INVITE"]),
         ("and somebody is there", &["got@1 10.0.6.66"]),
-    ] {
-        assert!(count(&all, words) > 0, "{what}");
+    ];
+    let with_accounts = (1..).filter(|seed| Variety::of(*seed).accounts.is_some());
+    for seed in with_accounts.take(WORLDS_MAX) {
+        let trace = trace(seed);
+        assert_eq!(count(&trace, &["put@", "> 10.0.6.66"]), 0, "seed {seed}: nobody answers the stranger");
+        missing.retain(|(_, words)| count(&trace, words) == 0);
+        if missing.is_empty() {
+            break;
+        }
     }
-    assert_eq!(count(&all, &["put@", "> 10.0.6.66"]), 0, "nobody answers the stranger");
+    assert_eq!(missing, []);
 }
 
-/// Two accounts, each trouble of the registrar, and every sort of peer among them.
-const SEEDS: [u64; 4] = [9, 23, 34, 97];
+/// So many worlds with accounts must show everything once.
+const WORLDS_MAX: usize = 30;
