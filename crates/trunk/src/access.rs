@@ -64,7 +64,7 @@ pub enum Identified {
     },
     /// 407, or 401 to a REGISTER: one of these may answer it.
     Challenge {
-        /// Trunks that take digest from this source.
+        /// Trunks that take digest from this source; of those that would ask alike, the first.
         candidates: Vec<Arc<Trunk>>,
     },
     /// No.
@@ -169,7 +169,8 @@ impl Resources {
             (Candidate::Gateway(gateway), Party::Gateway { name }) => gateway.name == *name,
             _ => false,
         });
-        is_candidate || self.is_target_of(party, source)
+        let by_username = |name| self.index.admits_by_username(name, source.ip(), transport, local_port);
+        is_candidate || party.trunk().is_some_and(by_username) || self.is_target_of(party, source)
     }
 
     fn is_target_of(&self, party: &Party, source: SocketAddr) -> bool {
@@ -182,11 +183,12 @@ impl Resources {
     }
 
     /// Rule 1: the owner of the user name that the request claims.
-    fn claimed<'a>(&self, asked: &RequestOrigin<'_>, found: &Found<'a>) -> Option<(&'a Arc<Trunk>, u8)> {
-        let (name, account) = self.index.account(asked.username?)?;
-        trunks(found)
-            .find(|(trunk, _)| trunk.name == *name && trunk.access.takes(AuthMethod::Digest))
-            .map(|(trunk, _)| (trunk, *account))
+    fn claimed(&self, asked: &RequestOrigin<'_>, found: &Found<'_>) -> Option<(&Arc<Trunk>, u8)> {
+        let (trunk, account) = self.owner_of(asked.username?)?;
+        let admits =
+            self.index.admits_by_username(&trunk.name, asked.source.ip(), asked.transport, asked.local_port)
+                || trunks(found).any(|(it, _)| it.name == trunk.name);
+        (admits && trunk.access.takes(AuthMethod::Digest)).then_some((trunk, account))
     }
 
     /// Rule 3: the trunk whose tenant the account header names.

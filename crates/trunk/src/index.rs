@@ -14,7 +14,7 @@ use crate::party::Transport;
 use crate::probed::ProbedTargets;
 use crate::resource::{Gateway, Trunk};
 use crate::resources::Resources;
-use crate::settings::Settings;
+use crate::settings::{AuthMethod, Settings};
 use crate::target::Host;
 
 /// Addresses of host names, as DNS last gave them.
@@ -30,6 +30,9 @@ pub struct Index {
     v6: Vec<(u8, BTreeMap<u128, Places>)>,
     /// Trunks with accounts and without networks: any source that authenticates.
     open: Places,
+    /// Trunks that only a user name tells apart, with their networks; without any, they admit every source. Of those that
+    /// treat a request alike until then, the tables above have the first.
+    by_username: BTreeMap<Name, (usize, Option<Vec<IpNet>>)>,
     /// Gateways by the addresses of their targets.
     targets: BTreeMap<IpAddr, SmallVec<[(usize, u16); 2]>>,
     /// Accounts of trunks by user name.
@@ -66,6 +69,14 @@ impl Candidate {
             && access.transports.contains(&transport)
             && (access.ports.is_empty() || access.ports.contains(&local_port))
     }
+}
+
+/// Whether two trunks admit, refuse and challenge the same requests of a source that both cover.
+fn are_alike(one: &Trunk, other: &Trunk) -> bool {
+    let (a, b) = (&one.access, &other.access);
+    (a.ipv6, &a.transports, &a.ports, &a.auth) == (b.ipv6, &b.transports, &b.ports, &b.auth)
+        && a.digest.algorithms == b.digest.algorithms
+        && one.accounts.is_empty() == other.accounts.is_empty()
 }
 
 /// Why a candidate is one.
@@ -105,14 +116,16 @@ impl Index {
         index
     }
 
-    /// Whoever admits this source, the longest network first; trunks before gateways, then by name.
+    /// Whoever admits this source, the longest network first; trunks before gateways, then by name. Of trunks that only
+    /// a user name tells apart, one stands for all that are alike: see [`Index::admits_by_username`].
     pub(crate) fn candidates(&self, source: IpAddr, transport: Transport, local_port: u16) -> Found<'_> {
         let source = source.to_canonical();
         let mut found = Found::new();
         let mut add = |places: &[usize], admitted: Admitted| {
+            let before = found.len();
             for place in places {
                 let Some(candidate) = self.candidates.get(*place) else { continue };
-                let is_new = !found.iter().any(|(known, _)| std::ptr::eq(*known, candidate));
+                let is_new = !found.iter().take(before).any(|(known, _)| std::ptr::eq(*known, candidate));
                 if is_new && candidate.serves(source, transport, local_port) {
                     found.push((candidate, admitted));
                 }
@@ -145,6 +158,21 @@ impl Index {
         }
         add(&self.open, Admitted::Open);
         found
+    }
+
+    /// Whether this is a trunk that only a user name tells from others, and it admits the source.
+    pub(crate) fn admits_by_username(
+        &self,
+        trunk: &Name,
+        source: IpAddr,
+        transport: Transport,
+        local_port: u16,
+    ) -> bool {
+        let source = source.to_canonical();
+        self.by_username.get(trunk).is_some_and(|(place, networks)| {
+            networks.as_ref().is_none_or(|networks| networks.iter().any(|it| it.contains(&source)))
+                && self.candidates.get(*place).is_some_and(|it| it.serves(source, transport, local_port))
+        })
     }
 
     /// Whether a gateway has a target at this address and port.
@@ -181,9 +209,17 @@ impl Index {
         let is_open = trunk.access.networks.is_empty() && trunk.access.hosts.is_empty();
         // Without an account nobody can show that it is this trunk: a stranger would be asked for nothing.
         if is_open && !trunk.accounts.is_empty() {
-            self.open.push(place);
+            push_new(&mut self.open, place, &self.candidates, Some(trunk));
+            self.by_username.insert(trunk.name.clone(), (place, None));
         }
-        self.add_networks(place, &trunk.settings, hosts);
+        let networks = networks(&trunk.settings, hosts);
+        let needs_username = !is_open && trunk.access.auth.iter().all(|it| *it == AuthMethod::Digest);
+        for network in &networks {
+            self.add_network(place, *network, needs_username.then_some(trunk));
+        }
+        if needs_username {
+            self.by_username.insert(trunk.name.clone(), (place, Some(networks)));
+        }
         for (account, number) in trunk.accounts.iter().zip(1u8..) {
             self.accounts.insert(account.username.clone(), (trunk.name.clone(), number));
         }
@@ -192,7 +228,9 @@ impl Index {
     fn add_gateway(&mut self, gateway: &Arc<Gateway>, hosts: &Hosts) {
         let place = self.candidates.len();
         self.candidates.push(Candidate::Gateway(Arc::clone(gateway)));
-        self.add_networks(place, &gateway.settings, hosts);
+        for network in networks(&gateway.settings, hosts) {
+            self.add_network(place, network, None);
+        }
         for target in &gateway.targets {
             let port = target.port.unwrap_or_else(|| target.transport().default_port());
             let addresses = match &target.host {
@@ -205,36 +243,16 @@ impl Index {
         }
     }
 
-    fn add_networks(&mut self, place: usize, settings: &Settings, hosts: &Hosts) {
-        for network in &settings.access.networks {
-            self.add_network(place, *network);
-        }
-        for host in &settings.access.hosts {
-            match Host::parse(host) {
-                Some(Host::Ip(ip)) => self.add_network(place, IpNet::from(ip)),
-                Some(Host::Name(name)) => {
-                    for ip in hosts.get(&name).into_iter().flatten() {
-                        self.add_network(place, IpNet::from(*ip));
-                    }
-                }
-                None => {}
-            }
-        }
-    }
-
-    fn add_network(&mut self, place: usize, network: IpNet) {
-        match network {
+    fn add_network(&mut self, place: usize, network: IpNet, unless_like: Option<&Trunk>) {
+        let places = match network {
             IpNet::V4(net) => {
-                let places =
-                    table(&mut self.v4, net.prefix_len()).entry(u32::from(net.network())).or_default();
-                push_new(places, place);
+                table(&mut self.v4, net.prefix_len()).entry(u32::from(net.network())).or_default()
             }
             IpNet::V6(net) => {
-                let places =
-                    table(&mut self.v6, net.prefix_len()).entry(u128::from(net.network())).or_default();
-                push_new(places, place);
+                table(&mut self.v6, net.prefix_len()).entry(u128::from(net.network())).or_default()
             }
-        }
+        };
+        push_new(places, place, &self.candidates, unless_like);
     }
 
     fn has_no_networks(&self, place: usize) -> bool {
@@ -256,8 +274,24 @@ fn table<K>(tables: &mut Vec<(u8, BTreeMap<K, Places>)>, length: u8) -> &mut BTr
     &mut tables[at].1
 }
 
-fn push_new(places: &mut Places, place: usize) {
-    if !places.contains(&place) {
+/// The networks that admit a source, with the addresses of host names.
+fn networks(settings: &Settings, hosts: &Hosts) -> Vec<IpNet> {
+    let addresses = settings.access.hosts.iter().flat_map(|host| match Host::parse(host) {
+        Some(Host::Ip(ip)) => vec![ip],
+        Some(Host::Name(name)) => hosts.get(&name).cloned().unwrap_or_default(),
+        None => Vec::new(),
+    });
+    settings.access.networks.iter().copied().chain(addresses.map(IpNet::from)).collect()
+}
+
+/// Appends a place, unless it is there, or a trunk like this one is. Places come in ascending order.
+fn push_new(places: &mut Places, place: usize, candidates: &[Candidate], unless_like: Option<&Trunk>) {
+    let has_like = |trunk| {
+        places
+            .iter()
+            .any(|it| matches!(candidates.get(*it), Some(Candidate::Trunk(known)) if are_alike(known, trunk)))
+    };
+    if places.last() != Some(&place) && !unless_like.is_some_and(has_like) {
         places.push(place);
     }
 }

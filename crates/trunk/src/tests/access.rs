@@ -405,3 +405,31 @@ fn of_two_gateways_at_one_address_the_one_whose_account_is_called_calls() {
     assert_eq!(who(&of(false), &calls("two")), "gateway a");
     assert_eq!(who(&of(true), &Call { source: "10.0.0.6:5060", ..calls("two") }), "unknown");
 }
+
+#[test]
+fn a_thousand_trunks_that_only_a_user_name_tells_apart_are_one_candidate() {
+    for network in [None, Some("0.0.0.0/0"), Some("10.0.0.5/32")] {
+        let customer = |n: u32| {
+            let mut it =
+                with_auth(trunk(&format!("t{n:04}"), network.unwrap_or("0.0.0.0/0")), &[AuthMethod::Digest]);
+            it.settings.access.networks.truncate(usize::from(network.is_some()));
+            it.accounts = vec![Account { username: format!("user{n}"), password: Secret::given("secret") }];
+            // The last one differs.
+            if n == 999 {
+                it.settings.access.transports = vec![Transport::Tcp];
+            }
+            it
+        };
+        let resources = (0..1_000).map(customer).fold(Set::new(), Set::trunk).build();
+        let source = CALL.source.parse::<std::net::SocketAddr>().unwrap();
+        assert_eq!(resources.index.candidates(source.ip(), Transport::Udp, 5060).len(), 1);
+        assert_eq!(who(&resources, &Call { username: Some("user700"), ..CALL }), "claimed t0700 1 0");
+        let last = Call { username: Some("user999"), ..CALL };
+        assert_eq!(who(&resources, &last), "challenge t0000");
+        assert_eq!(who(&resources, &Call { transport: Transport::Tcp, ..last }), "claimed t0999 1 0");
+        let party = Party::Trunk { name: name("t0700"), account: Some(1) };
+        assert!(resources.admits(&party, source, Transport::Udp, 5060));
+        let elsewhere = resources.admits(&party, "10.0.0.6:5060".parse().unwrap(), Transport::Udp, 5060);
+        assert_eq!(elsewhere, network != Some("10.0.0.5/32"));
+    }
+}
