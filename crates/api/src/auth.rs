@@ -5,12 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use axum::extract::connect_info::Connected;
 use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use axum::serve::IncomingStream;
 use cluster::{Role, Token};
 use env::Clock;
 use machine::Instant;
@@ -18,7 +16,6 @@ use node::NodeHandle;
 use sha2::{Digest, Sha256};
 
 use crate::access::{Caller, needed};
-use crate::https;
 use crate::problem::Problem;
 
 /// The rule for all paths but the probes'.
@@ -44,22 +41,6 @@ pub(crate) const MARK: &str = "banyan_";
 const FILE: &str = "http.token_file";
 /// Who asks from the node's own machine where no token is needed.
 const LOCAL: &str = "local";
-
-/// Where a connection comes from.
-#[derive(Clone, Copy)]
-pub(crate) struct Peer(SocketAddr);
-
-impl Connected<IncomingStream<'_, tokio::net::TcpListener>> for Peer {
-    fn connect_info(stream: IncomingStream<'_, tokio::net::TcpListener>) -> Peer {
-        Peer(*stream.remote_addr())
-    }
-}
-
-impl Connected<IncomingStream<'_, https::Listener>> for Peer {
-    fn connect_info(stream: IncomingStream<'_, https::Listener>) -> Peer {
-        Peer(*stream.remote_addr())
-    }
-}
 
 /// What is stored of a token's secret.
 pub(crate) fn digest(secret: &[u8]) -> [u8; 32] {
@@ -160,7 +141,7 @@ pub(crate) type Post = (Arc<Guard>, NodeHandle);
 
 /// Lets a request through, or not.
 pub(crate) async fn guard(State((guard, node)): State<Post>, mut request: Request, next: Next) -> Response {
-    let from = request.extensions().get::<ConnectInfo<Peer>>().map(|peer| peer.0.0.ip());
+    let from = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip());
     let (caller, quota) = match guard.check(request.headers(), from, &node) {
         Ok(known) => known,
         Err(problem) => return problem.into_response(),

@@ -1,18 +1,11 @@
-//! HTTP under TLS, with the node's own certificate. Handshakes go on side by side: whoever is slow keeps nobody waiting.
+//! HTTP under TLS, with the node's own certificate.
 
-use std::future::pending;
-use std::io;
-use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock};
-use std::time::Duration;
 
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 
 /// The certificate that clients are shown.
 #[derive(Clone)]
@@ -36,7 +29,7 @@ impl Https {
         Ok(())
     }
 
-    fn acceptor(&self) -> TlsAcceptor {
+    pub(crate) fn acceptor(&self) -> TlsAcceptor {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone().into()
     }
 }
@@ -51,59 +44,3 @@ fn read(certificate: &[u8], key: &[u8]) -> Result<Arc<ServerConfig>, rustls::Err
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(config))
 }
-
-/// Connections whose handshake is done.
-pub(crate) struct Listener {
-    ready: mpsc::Receiver<(TlsStream<TcpStream>, SocketAddr)>,
-    local: SocketAddr,
-}
-
-impl Listener {
-    pub(crate) fn new(listener: TcpListener, https: Https) -> io::Result<Listener> {
-        let local = listener.local_addr()?;
-        let (tell, ready) = mpsc::channel(1);
-        tokio::spawn(greet(listener, https, tell));
-        Ok(Listener { ready, local })
-    }
-}
-
-async fn greet(listener: TcpListener, https: Https, tell: mpsc::Sender<(TlsStream<TcpStream>, SocketAddr)>) {
-    let places = Arc::new(Semaphore::new(HANDSHAKES_MAX));
-    while let Ok(place) = places.clone().acquire_owned().await {
-        let Ok((stream, from)) = listener.accept().await else {
-            // Too many files are open, for instance.
-            tokio::time::sleep(REST).await;
-            continue;
-        };
-        let (tell, acceptor) = (tell.clone(), https.acceptor());
-        tokio::spawn(async move {
-            match tokio::time::timeout(HANDSHAKE_MAX, acceptor.accept(stream)).await {
-                // Whoever served it may be gone.
-                Ok(Ok(stream)) => drop(tell.send((stream, from)).await),
-                Ok(Err(error)) => tracing::debug!(%from, %error, "HTTPS: a handshake failed"),
-                Err(_) => tracing::debug!(%from, "HTTPS: a handshake took too long"),
-            }
-            drop(place);
-        });
-    }
-}
-
-impl axum::serve::Listener for Listener {
-    type Io = TlsStream<TcpStream>;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
-        match self.ready.recv().await {
-            Some(connection) => connection,
-            None => pending().await,
-        }
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.local)
-    }
-}
-
-const HANDSHAKES_MAX: usize = 64;
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-const REST: Duration = Duration::from_secs(1);

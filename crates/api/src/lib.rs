@@ -12,6 +12,7 @@ mod backup;
 mod balances;
 mod cdrs;
 mod certificates;
+mod connections;
 mod doctor;
 mod etag;
 mod events;

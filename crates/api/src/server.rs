@@ -19,12 +19,12 @@ use thiserror::Error;
 use tokio::sync::oneshot;
 use tower::ServiceExt;
 
-use crate::auth::{Guard, Peer, guard};
-use crate::https::{self, Https};
+use crate::auth::{Guard, guard};
+use crate::https::Https;
 use crate::problem::{self, Problem};
 use crate::{
-    audit, backup, balances, cdrs, certificates, doctor, events, live, members, openapi, overview, pages,
-    refusals, registrations, resources, tokens, trace, way,
+    audit, backup, balances, cdrs, certificates, connections, doctor, events, live, members, openapi,
+    overview, pages, refusals, registrations, resources, tokens, trace, way,
 };
 
 /// Where and for whom HTTP is served.
@@ -163,27 +163,13 @@ impl Bound {
                 tokio::select! {
                     biased;
                     _ = stopped => {}
-                    ended = serve(listener, https, app) => {
-                        if let Err(error) = ended {
-                            tracing::error!(%error, "HTTP is not served any more");
-                        }
-                    }
+                    never = connections::serve(listener, https, app) => match never {},
                 }
             });
         };
         let thread =
             thread::Builder::new().name("banyan-http".to_owned()).spawn(work).map_err(ServeError::Thread)?;
         Ok(Server { local, stop: Some(stop), thread: Some(thread) })
-    }
-}
-
-async fn serve(listener: tokio::net::TcpListener, https: Option<Https>, app: Router) -> io::Result<()> {
-    match https {
-        None => axum::serve(listener, app.into_make_service_with_connect_info::<Peer>()).await,
-        Some(https) => {
-            let listener = https::Listener::new(listener, https)?;
-            axum::serve(listener, app.into_make_service_with_connect_info::<Peer>()).await
-        }
     }
 }
 

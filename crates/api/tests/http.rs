@@ -478,3 +478,17 @@ async fn beyond_loopback_a_token_is_demanded_at_the_start() {
     };
     assert!(matches!(api::bind(options), Err(ServeError::TokenNeeded(_))));
 }
+
+#[tokio::test]
+async fn silent_connections_make_room_for_a_request_the_oldest_first() {
+    let bench = Bench::start(None, 1_000).await;
+    let mut silent = Vec::new();
+    for _ in 0..600 {
+        silent.push(TcpStream::connect(bench.at).await.expect("it listens"));
+    }
+    assert_eq!(bench.get("/livez").await.status, 200);
+    // 512 at most are open, so the first 88 were closed; the time limit for idle ones is 20 s.
+    let closed = tokio::time::timeout(Duration::from_secs(5), silent[0].read(&mut [0])).await;
+    assert_eq!(closed.expect("it was closed").ok(), Some(0));
+    assert!(silent[599].try_read(&mut [0]).is_err_and(|it| it.kind() == std::io::ErrorKind::WouldBlock));
+}
