@@ -37,8 +37,10 @@ impl Secured {
         if let Some(key) = keys.receive
             && self.receiver.as_ref().is_none_or(|receiver| *receiver.key() != key)
         {
-            let recorded = self.recorded.clone().unwrap_or_default();
-            self.receiver = Some(Box::new(Receiver::new(key, recorded)));
+            self.receiver = Some(Box::new(match &self.receiver {
+                Some(before) => before.rekeyed(key),
+                None => Receiver::new(key, self.recorded.clone().unwrap_or_default()),
+            }));
         }
         let Some(key) = keys.send else { return };
         match self.senders.iter().position(|sender| *sender.key() == key) {

@@ -1,21 +1,24 @@
 //! SRTCP: the index stands in the packet (RFC 3711 §3.4).
 
+use std::collections::VecDeque;
+
 use env::SrtpKey;
 
 use super::cipher::{Cipher, Packet};
-use super::receiver::Refused;
+use super::receiver::{Refused, SOURCES_MAX};
 use super::sender::Unsent;
 use super::window::Window;
 
 /// Opens a peer's SRTCP.
 pub(super) struct ControlReceiver {
     cipher: Cipher,
-    window: Option<Window>,
+    /// Each SSRC counts by itself (RFC 3711 §3.2.3).
+    windows: VecDeque<(u32, Window)>,
 }
 
 impl ControlReceiver {
     pub fn new(key: &SrtpKey) -> ControlReceiver {
-        ControlReceiver { cipher: Cipher::rtcp(key), window: None }
+        ControlReceiver { cipher: Cipher::rtcp(key), windows: VecDeque::new() }
     }
 
     pub fn open(&mut self, bytes: &mut [u8]) -> Result<usize, Refused> {
@@ -28,12 +31,20 @@ impl ControlReceiver {
         let word = bytes.len().checked_sub(behind + 4).and_then(|at| bytes.get(at..)?.first_chunk::<4>());
         let word = u32::from_be_bytes(*word.ok_or(Refused::Forged)?);
         let (index, encrypted) = (word & 0x7FFF_FFFF, word >> 31 == 1);
-        if self.window.is_some_and(|window| !window.is_fresh(index.into())) {
+        let known = self.windows.iter_mut().find(|(of, _)| *of == ssrc).map(|(_, window)| window);
+        if known.as_ref().is_some_and(|window| !window.is_fresh(index.into())) {
             return Err(Refused::Replayed);
         }
         let packet = Packet::Rtcp { ssrc, index, encrypted };
         let length = self.cipher.open(packet, bytes).ok_or(Refused::Forged)?;
-        self.window.get_or_insert(Window::new(index.into())).take(index.into());
+        if let Some(window) = known {
+            window.take(index.into());
+        } else {
+            if self.windows.len() == SOURCES_MAX {
+                self.windows.pop_front();
+            }
+            self.windows.push_back((ssrc, Window::new(index.into())));
+        }
         Ok(length)
     }
 }

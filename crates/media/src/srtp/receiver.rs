@@ -26,7 +26,7 @@ pub struct Receiver {
     control: ControlReceiver,
     /// Those heard last stand last.
     sources: VecDeque<Source>,
-    /// What a predecessor recorded.
+    /// How far sources may have come: under the key before this one, or by what a predecessor recorded.
     recorded: Vec<SrtpMark>,
 }
 
@@ -35,6 +35,8 @@ struct Source {
     window: Window,
     /// The mark that was asked for last.
     asked: u32,
+    /// It began in an earlier round than expected: it counts anew under this key, or its first packet was a replay.
+    is_behind: bool,
 }
 
 impl fmt::Debug for Receiver {
@@ -48,6 +50,16 @@ impl Receiver {
     pub fn new(key: SrtpKey, recorded: Vec<SrtpMark>) -> Receiver {
         let control = ControlReceiver::new(&key);
         Receiver { cipher: Cipher::rtp(&key), control, key, sources: VecDeque::new(), recorded }
+    }
+
+    /// The receiver for the peer's next key. Some peers go on counting rollovers (RFC 3711 §3.3.1), others begin at 0.
+    pub fn rekeyed(&self, key: SrtpKey) -> Receiver {
+        let mark =
+            |it: &Source| SrtpMark { count: SrtpCount::Heard(it.ssrc), value: half_of(it.window.highest()) };
+        let is_unheard =
+            |mark: &&SrtpMark| self.sources.iter().all(|it| SrtpCount::Heard(it.ssrc) != mark.count);
+        let marks = self.sources.iter().map(mark).chain(self.recorded.iter().filter(is_unheard).copied());
+        Receiver::new(key, marks.take(MARKS_MAX).collect())
     }
 
     /// Under which key.
@@ -66,9 +78,29 @@ impl Receiver {
     ) -> Result<(usize, Option<SrtpMark>), Refused> {
         let clear = header_length(bytes).ok_or(Refused::Forged)?;
         let at = self.sources.iter().rposition(|source| source.ssrc == header.ssrc);
-        let Some(source) = at.and_then(|at| self.sources.get_mut(at)) else {
-            return self.open_first(bytes, header, clear).map(|length| (length, None));
+        let Some(at) = at else {
+            return self.open_first(bytes, header, clear, 0).map(|length| (length, None));
         };
+        let behind =
+            self.sources.get(at).filter(|it| it.is_behind).map(|it| it.window.estimate(header.sequence));
+        let Some(estimate) = behind else { return self.open_next(at, bytes, header, clear) };
+        // A replayed packet must not tie the source to a round that it has left.
+        let mut copy = SecuredPacket::from_slice(bytes);
+        self.open_next(at, bytes, header, clear).or_else(|refused| {
+            let length = self.open_first(&mut copy, header, clear, estimate + 1).map_err(|_| refused)?;
+            bytes.copy_from_slice(&copy);
+            Ok((length, None))
+        })
+    }
+
+    fn open_next(
+        &mut self,
+        at: usize,
+        bytes: &mut [u8],
+        header: &RtpHeader,
+        clear: usize,
+    ) -> Result<(usize, Option<SrtpMark>), Refused> {
+        let source = self.sources.get_mut(at).ok_or(Refused::Forged)?;
         let index = source.window.estimate(header.sequence);
         if !source.window.is_fresh(index) {
             return Err(Refused::Replayed);
@@ -85,38 +117,37 @@ impl Receiver {
         Ok((length, wanted.then_some(mark)))
     }
 
-    /// The first packet of a source: what was recorded says in which round it may be, its tag says in which it is.
-    fn open_first(&mut self, bytes: &mut [u8], header: &RtpHeader, clear: usize) -> Result<usize, Refused> {
+    /// The first packet of a source, with an index from `lowest` on. Its tag says in which round it is.
+    fn open_first(
+        &mut self,
+        bytes: &mut [u8],
+        header: &RtpHeader,
+        clear: usize,
+        lowest: u64,
+    ) -> Result<usize, Refused> {
         let count = SrtpCount::Heard(header.ssrc);
-        let mark =
-            self.recorded.iter().find(|mark| mark.count == count).map_or(FIRST_MARK, |mark| mark.value);
-        let index = resume(mark, header.sequence);
-        let packet = |index| Packet::Rtp { header: clear, ssrc: header.ssrc, index };
-        let mut later = smallvec::SmallVec::<[u8; 512]>::new();
-        if mark > FIRST_MARK {
-            // Nobody waits for the record of what a peer sends, so the peer may be one round further.
-            later.extend_from_slice(bytes);
-        }
-        let (length, index) = match self.cipher.open(packet(index), bytes) {
-            Some(length) => (length, index),
-            None => {
-                let index = index + (1 << 16);
-                let length = self.cipher.open(packet(index), &mut later).ok_or(Refused::Forged)?;
-                bytes
-                    .get_mut(..length)
-                    .ok_or(Refused::Forged)?
-                    .copy_from_slice(later.get(..length).ok_or(Refused::Forged)?);
-                (length, index)
-            }
-        };
+        let recorded = self.recorded.iter().find(|mark| mark.count == count).map(|mark| mark.value);
+        let mark = recorded.unwrap_or(FIRST_MARK).max(FIRST_MARK);
+        let expected = resume(mark, header.sequence);
+        // Nobody waits for the record of what a peer sends, so the peer may be one round further. And a mark outlives its key.
+        let later = recorded.map(|_| expected + ROUND);
+        let earlier =
+            (0..(expected / ROUND).min(ROUNDS_MAX)).map(|round| round * ROUND + u64::from(header.sequence));
+        let secured = SecuredPacket::from_slice(bytes);
+        let mut indices =
+            std::iter::once(expected).chain(later).chain(earlier).filter(|index| *index >= lowest);
+        let opened = indices.find_map(|index| {
+            bytes.copy_from_slice(&secured);
+            Some((self.cipher.open(Packet::Rtp { header: clear, ssrc: header.ssrc, index }, bytes)?, index))
+        });
+        let (length, index) = opened.ok_or(Refused::Forged)?;
+        self.sources.retain(|source| source.ssrc != header.ssrc);
         if self.sources.len() == SOURCES_MAX {
             self.sources.pop_front();
         }
-        self.sources.push_back(Source {
-            ssrc: header.ssrc,
-            window: Window::new(index),
-            asked: mark.max(FIRST_MARK),
-        });
+        // The mark may be of this life's last key, and so not recorded.
+        let (window, asked) = (Window::new(index), half_of(index).max(FIRST_MARK));
+        self.sources.push_back(Source { ssrc: header.ssrc, window, asked, is_behind: index < expected });
         Ok(length)
     }
 
@@ -131,3 +162,11 @@ impl Receiver {
 
 /// A peer that changes its source more often has the oldest forgotten.
 pub(super) const SOURCES_MAX: usize = 16;
+const MARKS_MAX: usize = 64;
+/// Indices of one rollover.
+const ROUND: u64 = 1 << 16;
+/// How many earlier rounds are tried: a day of packets of 20 ms.
+const ROUNDS_MAX: u64 = 64;
+
+/// A packet as it came: a failed attempt to open it may overwrite it.
+type SecuredPacket = smallvec::SmallVec<[u8; 512]>;

@@ -1,4 +1,7 @@
 //! Securing what goes to a peer: no index of a source is used twice (RFC 3711 §9.1), not even by two nodes.
+//!
+//! Plain RTP may restart its sequence numbers (RFC 3550 A.1). Such a source goes on under another SSRC, which follows from
+//! its own and is recorded before it is used. An offset for the numbers would be lost in a takeover.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -37,11 +40,59 @@ pub struct Sender {
 
 struct Source {
     ssrc: u32,
+    /// How often it has restarted its sequence numbers.
+    restarts: u32,
+    /// The sequence number that would confirm another restart.
+    confirms: Option<u16>,
     window: Window,
-    /// The half-round that may be used up to.
-    mark: u32,
+    /// The half-round that may be used up to; `None` until its new SSRC is recorded.
+    mark: Option<u32>,
     asked: u32,
 }
+
+impl Source {
+    /// It sends `header` next, from this mark on.
+    fn new(header: &RtpHeader, restarts: u32, mark: Option<u32>) -> (Source, u64) {
+        let index = resume(mark.unwrap_or(FIRST_MARK), header.sequence);
+        // The index itself is not used yet; that before it is as good as used.
+        let window = Window::new(index.saturating_sub(1));
+        (
+            Source { ssrc: header.ssrc, restarts, confirms: None, window, mark, asked: mark.unwrap_or(0) },
+            index,
+        )
+    }
+
+    /// The index for a packet; `None` if it was used.
+    fn index(&mut self, header: &RtpHeader) -> Option<u64> {
+        let (index, confirms) = (self.window.estimate(header.sequence), self.confirms.take());
+        if self.window.is_fresh(index) {
+            return Some(index);
+        }
+        if !self.window.is_past(index) || self.restarts >= RESTARTS_MAX {
+            return None;
+        }
+        // RFC 3550 A.1: two packets in sequence show a restart.
+        if confirms != Some(header.sequence) {
+            self.confirms = Some(header.sequence.wrapping_add(1));
+            return None;
+        }
+        let (restarted, index) = Source::new(header, self.restarts + 1, None);
+        *self = restarted;
+        Some(index)
+    }
+
+    const fn sent_as(&self) -> u32 {
+        sent_as(self.ssrc, self.restarts)
+    }
+}
+
+/// The SSRC under which a source is sent after so many restarts.
+const fn sent_as(ssrc: u32, restarts: u32) -> u32 {
+    ssrc.wrapping_add(restarts.wrapping_mul(0x9E37_79B1))
+}
+
+/// After so many restarts under one key, packets with used numbers are dropped.
+const RESTARTS_MAX: u32 = 256;
 
 impl fmt::Debug for Sender {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -84,46 +135,61 @@ impl Sender {
     ) -> Result<usize, Unsent> {
         let clear = header_length(buffer.get(..length).unwrap_or_default()).ok_or(Unsent::Malformed)?;
         let known = self.sources.iter().rposition(|source| source.ssrc == header.ssrc);
-        let (at, index) = match known.and_then(|at| Some((at, self.sources.get(at)?.window))) {
-            Some((at, window)) => {
-                let index = window.estimate(header.sequence);
-                if !window.is_fresh(index) {
-                    return Err(Unsent::Repeated);
-                }
-                (at, index)
+        let (at, index) = match known {
+            Some(at) => {
+                (at, self.sources.get_mut(at).and_then(|it| it.index(header)).ok_or(Unsent::Repeated)?)
             }
             None => self.begin(header),
         };
         let source = self.sources.get_mut(at).ok_or(Unsent::Malformed)?;
-        let half = half_of(index);
-        let next = if is_late(index) { half + 1 } else { half };
+        let (half, ssrc) = (half_of(index), source.sent_as());
+        let next = if is_late(index) { half + 1 } else { half }.max(FIRST_MARK);
         // Asked again now and then: what was asked of a call's actor may have died with it.
-        if next > source.mark && (next > source.asked || index & 0x1FF == 0) {
+        let again = if source.mark.is_some() { 0x1FF } else { 0xF };
+        if Some(next) > source.mark && (next > source.asked || index & again == 0) {
             source.asked = next;
-            self.wanted = Some(SrtpMark { count: SrtpCount::Sent(header.ssrc), value: next });
+            self.wanted = Some(SrtpMark { count: SrtpCount::Sent(ssrc), value: next });
         }
-        if half > source.mark {
+        if Some(half) > source.mark {
             return Err(Unsent::Unrecorded(half));
         }
-        let packet = Packet::Rtp { header: clear, ssrc: header.ssrc, index };
+        buffer.get_mut(8..12).ok_or(Unsent::Malformed)?.copy_from_slice(&ssrc.to_be_bytes());
+        let packet = Packet::Rtp { header: clear, ssrc, index };
         let length = self.cipher.seal(packet, buffer, length).ok_or(Unsent::Malformed)?;
         source.window.take(index);
         Ok(length)
     }
 
-    /// A source that was not sent in this life.
+    /// A source that was not sent in this life. It goes on under the last SSRC that a predecessor has recorded for it.
     fn begin(&mut self, header: &RtpHeader) -> (usize, u64) {
-        let count = SrtpCount::Sent(header.ssrc);
-        let mark =
-            self.recorded.iter().find(|mark| mark.count == count).map_or(FIRST_MARK, |mark| mark.value);
-        let index = resume(mark, header.sequence);
+        let recorded = |restarts| {
+            let count = SrtpCount::Sent(sent_as(header.ssrc, restarts));
+            self.recorded.iter().find(|mark| mark.count == count).map(|mark| (restarts, mark.value))
+        };
+        let (restarts, mark) = (0..=RESTARTS_MAX).rev().find_map(recorded).unwrap_or((0, FIRST_MARK));
+        let (source, index) = Source::new(header, restarts, Some(mark));
         if self.sources.len() == SOURCES_MAX {
             self.sources.pop_front();
         }
-        // The index itself is not used yet; that before it is as good as used.
-        let window = Window::new(index.saturating_sub(1));
-        self.sources.push_back(Source { ssrc: header.ssrc, window, mark, asked: mark });
+        self.sources.push_back(source);
         (self.sources.len() - 1, index)
+    }
+
+    /// Gives reports, descriptions and BYE of a source that has restarted the SSRC of its packets. In each packet of a
+    /// compound one it follows the first word (RFC 3550 §6.4 to §6.6).
+    fn rename(&self, mut compound: &mut [u8]) {
+        while let Some(&[_, _, high, low]) = compound.first_chunk::<4>() {
+            let length = (usize::from(u16::from_be_bytes([high, low])) + 1) * 4;
+            let Some((packet, rest)) = std::mem::take(&mut compound).split_at_mut_checked(length) else {
+                return;
+            };
+            if let Some(field) = packet.get_mut(4..8)
+                && let Some(source) = self.sources.iter().find(|it| it.ssrc.to_be_bytes() == *field)
+            {
+                field.copy_from_slice(&source.sent_as().to_be_bytes());
+            }
+            compound = rest;
+        }
     }
 
     /// Secures the RTCP packet in the first `length` octets in place; gives how long it is then.
@@ -131,6 +197,7 @@ impl Sender {
     /// # Errors
     /// It can't be sent.
     pub fn seal_rtcp(&mut self, buffer: &mut [u8], length: usize) -> Result<usize, Unsent> {
+        self.rename(buffer.get_mut(..length).unwrap_or_default());
         let sealed = self.control.seal(buffer, length);
         if let Err(Unsent::Unrecorded(value)) = sealed {
             self.wanted = Some(SrtpMark { count: SrtpCount::Control, value });
@@ -144,8 +211,8 @@ impl Sender {
             SrtpCount::Control => self.control.recorded(mark.value),
             SrtpCount::Heard(_) => {}
             SrtpCount::Sent(ssrc) => {
-                if let Some(source) = self.sources.iter_mut().find(|source| source.ssrc == ssrc) {
-                    source.mark = source.mark.max(mark.value);
+                if let Some(source) = self.sources.iter_mut().find(|source| source.sent_as() == ssrc) {
+                    source.mark = source.mark.max(Some(mark.value));
                 }
             }
         }

@@ -137,6 +137,69 @@ fn no_index_is_secured_twice() {
     }
 }
 
+#[test]
+fn a_source_that_restarts_its_numbers_goes_on_under_a_recorded_ssrc_also_at_a_successor() {
+    let (key, ssrc_of) = (key(SrtpSuite::AesGcm128), |packet: &[u8]| read_rtp(packet).expect("RTP").ssrc);
+    let (mut sender, mut receiver) = (Sender::new(key, None), Receiver::new(key, Vec::new()));
+    assert_eq!(open(&mut receiver, &seal(&mut sender, 20_000).expect("sent")), Ok(None));
+    // One packet from far back is no restart.
+    assert_eq!(seal(&mut sender, 3_000), Err(Unsent::Repeated));
+    assert_eq!(ssrc_of(&seal(&mut sender, 20_001).expect("sent")), SSRC);
+    assert_eq!(seal(&mut sender, 3_001), Err(Unsent::Repeated));
+    assert_eq!(seal(&mut sender, 3_002), Err(Unsent::Unrecorded(0)));
+    let mark = sender.poll_wanted().expect("the new SSRC is to be recorded");
+    sender.recorded(mark);
+    let mut successor = Sender::new(key, Some(vec![mark]));
+    for mut packet in [seal(&mut sender, 3_003), seal(&mut successor, 3_004)].map(|it| it.expect("sent")) {
+        let header = read_rtp(&packet).expect("RTP");
+        assert!(header.ssrc != SSRC && SrtpCount::Sent(header.ssrc) == mark.count);
+        let (length, _) = receiver.open_rtp(&mut packet, &header).expect("the peer opens it");
+        assert_eq!(packet[12..length], *b"speech");
+    }
+    let mut report = [&RECEIVER_REPORT[..], &[0; GROWTH_MAX]].concat();
+    sender.seal_rtcp(&mut report, RECEIVER_REPORT.len()).expect("sent");
+    assert_eq!(SrtpCount::Sent(u32::from_be_bytes([report[4], report[5], report[6], report[7]])), mark.count);
+}
+
+#[test]
+fn under_a_new_key_a_peer_may_go_on_counting_rollovers_or_begin_at_zero() {
+    let (old, new) = (key(SrtpSuite::AesGcm128), key(SrtpSuite::ALL[0]));
+    assert_ne!(old, new);
+    let in_round = |key, round: u32, sequence| {
+        seal(&mut Sender::new(key, Some(vec![sent(2 * round)])), sequence).expect("sent")
+    };
+    let mut before = Receiver::new(old, vec![heard(4)]);
+    assert_eq!(open(&mut before, &in_round(old, 3, 9)), Ok(None));
+    // The second is a successor that has not received anything yet.
+    for (before, going_on) in [(before, 3), (Receiver::new(old, vec![heard(4)]), 2)] {
+        for round in [0, going_on] {
+            let mut receiver = before.rekeyed(new);
+            for sequence in [100, 101] {
+                assert_eq!(open(&mut receiver, &in_round(new, round, sequence)), Ok(None), "{round}");
+            }
+        }
+    }
+    // A replay from round 0 does not lock the peer out, and works once.
+    let mut receiver = Receiver::new(old, vec![heard(4)]);
+    assert_eq!(open(&mut receiver, &in_round(old, 0, 500)), Ok(None));
+    assert_eq!(open(&mut receiver, &in_round(old, 2, 9)), Ok(None));
+    assert!(open(&mut receiver, &in_round(old, 0, 501)).is_err());
+}
+
+#[test]
+fn each_ssrc_numbers_its_reports_by_itself() {
+    let key = key(SrtpSuite::AesGcm128);
+    let mut receiver = Receiver::new(key, Vec::new());
+    for ssrc in [7, 8] {
+        // Each sender begins at index 0, as libsrtp does for a new SSRC.
+        let mut report = [&RECEIVER_REPORT[..], &[0; GROWTH_MAX]].concat();
+        report[7] = ssrc;
+        let length = Sender::new(key, None).seal_rtcp(&mut report, RECEIVER_REPORT.len()).expect("sent");
+        assert_eq!(receiver.open_rtcp(&mut report.clone()[..length]), Ok(RECEIVER_REPORT.len()));
+        assert_eq!(receiver.open_rtcp(&mut report[..length]), Err(Refused::Replayed));
+    }
+}
+
 const RECEIVER_REPORT: [u8; 12] = [0x80, 201, 0, 2, 0, 0, 0, 7, 1, 2, 3, 4];
 
 #[test]

@@ -31,6 +31,16 @@ impl Window {
         }
     }
 
+    /// Whether an index is too far back to be remembered.
+    pub const fn is_past(self, index: u64) -> bool {
+        self.highest.saturating_sub(index) >= WIDTH
+    }
+
+    /// The highest index so far.
+    pub const fn highest(self) -> u64 {
+        self.highest
+    }
+
     /// Notes that a fresh index is used.
     pub fn take(&mut self, index: u64) {
         match self.highest.checked_sub(index) {
