@@ -8,6 +8,13 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: nodes of the cluster have different states"
+      - alert: BanyanNodeIsDown
+        # Any target that has been a node within the last week, whatever its job is called.
+        expr: up == 0 and on (job, instance) last_over_time(banyan_leader[7d])
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: the node does not answer"
       - alert: BanyanShardWithoutMajority
         expr: banyan_shards_without_majority > 0
         labels: { severity: page }
@@ -86,7 +93,8 @@ groups:
         annotations:
           summary: "the authority gives no certificate: `banyan get certificates` says why"
       - alert: BanyanSinkIsBehind
-        expr: min_over_time(banyan_sink_behind[10m]) > 0
+        # A record of ten minutes ago still waits. Some always do while calls end, since progress is committed once a second.
+        expr: banyan_sink_delivered_seq < banyan_sink_delivered_seq offset 10m + banyan_sink_behind offset 10m
         labels: { severity: ticket }
         annotations:
           summary: "call detail records wait for {{ $labels.sink }}: `banyan describe sink {{ $labels.sink }}` says why"

@@ -97,3 +97,34 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
             exp_annotations: { summary: "a: no majority of the nodes can be reached" }
+
+  # Node b stops after five minutes; the exporter that is down was never a node.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="sbc",instance="a"}', values: '1x20' }
+      - { series: 'up{job="sbc",instance="b"}', values: '1x5 0x14' }
+      - { series: 'up{job="other",instance="c"}', values: '0x20' }
+      - { series: 'banyan_leader{job="sbc",instance="a"}', values: '1x20' }
+      - { series: 'banyan_leader{job="sbc",instance="b"}', values: '0x5' }
+    alert_rule_test:
+      - eval_time: 19m
+        alertname: BanyanNodeIsDown
+        exp_alerts:
+          - exp_labels: { severity: page, job: sbc, instance: b }
+            exp_annotations:
+              summary: "b: the node does not answer"
+
+  # 1,200 calls a minute: `well` is always a second behind, `stuck` takes nothing.
+  - interval: 1m
+    input_series:
+      - { series: 'banyan_sink_delivered_seq{sink="well"}', values: '0+1200x20' }
+      - { series: 'banyan_sink_behind{sink="well"}', values: '20x20' }
+      - { series: 'banyan_sink_delivered_seq{sink="stuck"}', values: '0x20' }
+      - { series: 'banyan_sink_behind{sink="stuck"}', values: '20+1200x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: BanyanSinkIsBehind
+        exp_alerts:
+          - exp_labels: { severity: ticket, sink: stuck }
+            exp_annotations:
+              summary: "call detail records wait for stuck: `banyan describe sink stuck` says why"

@@ -34,6 +34,8 @@ pub enum Input {
     Reached,
     /// The sink has the records up to this number.
     Delivered(u64),
+    /// The sink has lost the records after this number.
+    Lost(u64),
     /// It did not take them, or only some: for this reason.
     Failed(String),
 }
@@ -121,6 +123,10 @@ impl Machine for Delivery {
                 self.reached_at = Some(now);
                 self.recover(now);
                 self.size = (self.size * 2).min(SIZE_MAX);
+                self.due = now;
+            }
+            Input::Lost(after) => {
+                self.delivered = after;
                 self.due = now;
             }
             Input::Failed(why) => {

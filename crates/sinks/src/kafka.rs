@@ -55,6 +55,8 @@ enum Fault {
     Client(Error),
     /// It did not answer in time.
     Silence,
+    /// The brokers list no partition of the topic.
+    NoPartitions,
     /// A single record is more than a message may be.
     TooLarge { number: u64, bytes: usize },
     /// The system gives nothing to connect with.
@@ -179,6 +181,10 @@ impl Topic {
             client.partition_client(&self.name, 0, UnknownTopicHandling::Error).await?;
             numbers = partition_numbers(&client, &self.name).await?;
         }
+        // The metadata of brokers is not consistent at once: a new topic may be known by name and not be listed.
+        if numbers.is_empty() {
+            return Err(Fault::NoPartitions);
+        }
         let all = numbers.into_iter().map(|number| (number, OnceCell::new())).collect();
         Ok(Partitions { client, all })
     }
@@ -198,6 +204,9 @@ impl Topic {
                     "record {number} has {bytes} bytes, and {name} takes no message of that size: raise its \
                      `max.message.bytes`"
                 );
+            }
+            Fault::NoPartitions => {
+                return format!("the brokers list no partition of {name}: if the topic is new, that passes");
             }
             Fault::System(error) => return error.to_string(),
             Fault::Client(error) => cause(error),
@@ -250,12 +259,10 @@ impl Partitions {
             let key = message.record.key.as_deref().unwrap_or_default();
             parts.entry(place(key, self.all.len())).or_default().push(message.clone());
         }
-        let puts = parts.iter().filter_map(|(at, messages)| {
-            let (number, connection) = self.all.get(*at)?;
-            Some(async move {
-                let connect = || self.client.partition_client(topic, *number, UnknownTopicHandling::Error);
-                put(connection.get_or_try_init(connect).await?, messages).await
-            })
+        let puts = parts.iter().map(|(at, messages)| async move {
+            let (number, connection) = self.all.get(*at).ok_or(Fault::NoPartitions)?;
+            let connect = || self.client.partition_client(topic, *number, UnknownTopicHandling::Error);
+            put(connection.get_or_try_init(connect).await?, messages).await
         });
         // One that fails does not end the others: what they have taken would come again.
         join_all(puts).await.into_iter().collect()

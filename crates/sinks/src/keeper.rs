@@ -201,7 +201,7 @@ impl Work {
                 match output {
                     Output::Deliver { after, max_bytes } => {
                         if let Some(input) = self.deliver(after, max_bytes) {
-                            delivery.handle(self.now(), input);
+                            delivery.handle(self.now(), self.lost(after).unwrap_or(input));
                         }
                     }
                     Output::Reach => delivery.handle(self.now(), self.reach()),
@@ -234,6 +234,13 @@ impl Work {
             return None;
         }
         Some(self.put(after, max_bytes).unwrap_or_else(|why| Input::Failed(clean(&why))))
+    }
+
+    /// Whether a new connection has shown that the sink lacks records which it had taken.
+    fn lost(&mut self, delivered: u64) -> Option<Input> {
+        let newest = self.door.as_mut()?.take_newest().filter(|newest| *newest < delivered)?;
+        tracing::warn!(sink = %self.duty.sink.name, newest, delivered, "the sink has lost records: they are delivered again");
+        Some(Input::Lost(newest))
     }
 
     fn reach(&mut self) -> Input {

@@ -38,6 +38,11 @@ trait Door: Send {
         Ok(())
     }
 
+    /// The number of the sink's newest record, once after each new connection, if the sink can tell.
+    fn take_newest(&mut self) -> Option<u64> {
+        None
+    }
+
     /// Asks whether the sink is there.
     ///
     /// # Errors

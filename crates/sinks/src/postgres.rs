@@ -22,6 +22,8 @@ pub(crate) struct Table {
     client: Option<Client>,
     /// Its name, quoted.
     name: String,
+    /// The highest `seq` that a new connection found. A promoted standby may lack the last commits.
+    newest: Option<u64>,
 }
 
 /// Columns, with their type, and the field of the record that each has. The whole record stands behind them.
@@ -56,6 +58,8 @@ enum Fault {
     Silence,
     /// This record is there already, and it is another call's.
     Taken(i64),
+    /// The table ends with this record, and the batch does not follow it.
+    Gap(u64),
 }
 
 impl Table {
@@ -75,30 +79,39 @@ impl Table {
         let runtime = runtime.map_err(|error| error.to_string())?;
         let quoted = table.split('.').map(|part| format!("\"{}\"", part.replace('"', "\"\"")));
         let name = quoted.collect::<Vec<_>>().join(".");
-        Ok(Table { runtime, config, secure: Secure::new(authorities)?, client: None, name })
+        Ok(Table { runtime, config, secure: Secure::new(authorities)?, client: None, name, newest: None })
     }
 
     /// Does something with a connection, in time. One that was lost while nobody used it is made anew.
-    fn with_client(&mut self, batch: Option<(&str, u64)>) -> Result<(), Fault> {
+    fn with_client(&mut self, batch: Option<(&str, &Batch)>) -> Result<(), Fault> {
         let known = self.client.take();
         let was_known = known.is_some();
         let (config, secure, name) = (&self.config, &self.secure, &self.name);
+        let found = &mut self.newest;
         let work = async {
             let client = match known {
                 Some(client) => client,
-                None => connect(config, secure).await.map_err(Fault::Database)?,
+                None => {
+                    let client = connect(config, secure).await.map_err(Fault::Database)?;
+                    *found = newest(&client, name).await.map_err(Fault::Database)?;
+                    client
+                }
             };
-            match batch {
-                Some((records, count)) => put(&client, name, records, count).await?,
-                None => client.batch_execute("").await.map_err(Fault::Database)?,
+            match (batch, *found) {
+                // Once the batch is in the table, nothing would show the gap.
+                (Some((_, batch)), Some(newest)) if newest + 1 < batch.first => {
+                    return Ok((client, Some(newest)));
+                }
+                (Some((records, batch)), _) => put(&client, name, records, batch.len()).await?,
+                (None, _) => client.batch_execute("").await.map_err(Fault::Database)?,
             }
-            Ok(client)
+            Ok((client, None))
         };
         let limited = async { tokio::time::timeout(PATIENCE, work).await };
         match self.runtime.block_on(limited).unwrap_or(Err(Fault::Silence)) {
-            Ok(client) => {
+            Ok((client, gap)) => {
                 self.client = Some(client);
-                Ok(())
+                gap.map_or(Ok(()), |newest| Err(Fault::Gap(newest)))
             }
             Err(Fault::Database(error)) if was_known && error.as_db_error().is_none() => {
                 self.with_client(batch)
@@ -115,6 +128,11 @@ impl Table {
                 return format!(
                     "record {number} is in {name} already, and is another call's: the table belongs to another \
                      cluster; name another `table`"
+                );
+            }
+            Fault::Gap(number) => {
+                return format!(
+                    "{name} lacks records after {number}, which the cluster does not keep any more"
                 );
             }
             Fault::Database(error) => error,
@@ -136,7 +154,7 @@ impl Table {
 impl Door for Table {
     fn deliver(&mut self, batch: &Batch, _: WallTime) -> Result<(), String> {
         let records = without_nul(batch.to_array());
-        self.with_client(Some((&records, batch.len()))).map_err(|fault| self.explain(fault))
+        self.with_client(Some((&records, batch))).map_err(|fault| self.explain(fault))
     }
 
     fn rest(&mut self, _: WallTime) -> Result<(), String> {
@@ -147,6 +165,10 @@ impl Door for Table {
         self.runtime.block_on(async { tokio::time::sleep(MOMENT).await });
         let is_lost = self.client.as_ref().is_some_and(Client::is_closed);
         if is_lost { self.reach() } else { Ok(()) }
+    }
+
+    fn take_newest(&mut self) -> Option<u64> {
+        self.newest.take()
     }
 
     fn reach(&mut self) -> Result<(), String> {
@@ -166,6 +188,19 @@ async fn connect(config: &Config, secure: &Secure) -> Result<Client, Error> {
     let (client, connection) = config.connect(NoTls).await?;
     tokio::spawn(async move { drop(connection.await) });
     Ok(client)
+}
+
+/// The highest number in a table. One that is missing or empty has none, and gets only what is new: it may have been emptied
+/// on purpose.
+async fn newest(client: &Client, table: &str) -> Result<Option<u64>, Error> {
+    match client.query_typed(&format!("SELECT max(seq)::bigint FROM {table}"), &[]).await {
+        Ok(rows) => {
+            Ok(rows.first().and_then(|row| row.try_get::<_, i64>(0).ok()).and_then(|it| it.try_into().ok()))
+        }
+        // What is wrong with the table, the insert reports.
+        Err(error) if error.as_db_error().is_some_and(|it| it.code().code().starts_with("42")) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Puts records into a table, which is made if it is missing.

@@ -54,6 +54,28 @@ fn t60_a_database_that_was_away_gets_every_record_and_the_node_needs_no_more_mem
     assert_eq!(database.ask("SELECT count(*), min(seq), max(seq) FROM calls"), [all]);
 }
 
+/// Streaming replication is asynchronous by default: a promoted standby may lack the last commits.
+#[test]
+fn t60_a_database_that_has_lost_its_last_records_gets_them_again() {
+    let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10));
+    let mut database = Database::start((node.place().address(4), 5432).into());
+    node.apply(&format!("[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n", database.connection()));
+    let place = |calls| {
+        let mix = Mix { hold: Duration::from_millis(20), ..Mix::default() };
+        let (callee_listen, to) = (Some(callee(&node)), FAR_NUMBER.to_owned());
+        run(&LoadArgs { callee_listen, to, calls, mix, ..LoadArgs::new(node.sip(), caller(&node)) })
+            .expect("a load");
+    };
+    place(6);
+    wait::until("the sink has six", PATIENCE, || described(&node)["delivered_seq"] == 6);
+    database.ask("DELETE FROM calls WHERE seq > 3");
+    database.stop();
+    place(3);
+    database.start_again();
+    wait::until("the sink has nine", PATIENCE, || described(&node)["delivered_seq"] == 9);
+    assert_eq!(database.ask("SELECT count(*), min(seq), max(seq) FROM calls"), ["9|1|9"]);
+}
+
 fn described(node: &Node) -> Value {
     let answer = tests::http::get(node.http(), "/v1/sinks/billing?describe=true");
     answer.ok().and_then(|answer| serde_json::from_str(&answer.body).ok()).unwrap_or_default()

@@ -72,6 +72,15 @@ fn each_record_is_a_message_that_others_read_and_place_alike() {
 }
 
 #[test]
+fn a_topic_that_is_known_by_name_and_not_listed_yet_takes_nothing() {
+    let broker = Broker::start(|_, _| Manner::Answer(0));
+    let mut topic =
+        Topic::new(std::slice::from_ref(&broker.address), "unlisted", None, None).expect("no TLS");
+    let refused = topic.deliver(&records(5), NOW).expect_err("no partition has them");
+    assert!(refused.starts_with("the brokers list no partition of unlisted"), "{refused}");
+}
+
+#[test]
 fn another_leader_and_a_lost_connection_are_no_failure() {
     let broker = Broker::start(|number, _| match number {
         1 => Manner::Answer(NOT_LEADER),
@@ -325,7 +334,7 @@ impl Seen {
 
     fn metadata(&self, mut request: Bytes<'_>) -> Vec<u8> {
         let name = if request.long() > 0 { request.text() } else { b"calls" };
-        let error: i16 = if name == b"calls" { 0 } else { UNKNOWN_TOPIC };
+        let error: i16 = if name == b"calls" || name == b"unlisted" { 0 } else { UNKNOWN_TOPIC };
         let partitions = i32::from(error == 0);
         // Broker 1, in no rack, leads.
         let mut answer = [&[0, 0, 0, 1, 0, 0, 0, 1][..], &text(b"127.0.0.1"), &[0, 0]].concat();
