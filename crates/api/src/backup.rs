@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Json, Response};
 use cluster::Restore;
 use node::NodeHandle;
 use serde_json::{Value, json};
-use trunk::{Kind, Word};
+use trunk::{Kind, Resource, Word};
 
 use crate::access::Caller;
 use crate::problem::Problem;
@@ -38,6 +38,16 @@ async fn restores(node: &NodeHandle, backup: &Restore) -> bool {
     false
 }
 
+/// The resources whose passwords are encrypted under another key, each as `KIND NAME`.
+fn unreadable_passwords(node: &NodeHandle, backup: &Restore) -> Vec<String> {
+    let gateways =
+        node.unreadable_gateways(backup.resources()).into_iter().map(|name| format!("gateway {name}"));
+    let is_unreadable = |it: &&Resource| matches!(it, Resource::Sink(sink) if node.open_sink(sink).is_none());
+    gateways
+        .chain(backup.sinks().iter().filter(is_unreadable).map(|it| format!("sink {}", it.name())))
+        .collect()
+}
+
 /// POST /v1/restore.
 pub(crate) async fn restore(
     State(node): State<NodeHandle>,
@@ -46,12 +56,6 @@ pub(crate) async fn restore(
 ) -> Result<Json<Value>, Problem> {
     let backup = Restore::read(&body)
         .map_err(|error| Problem::bad(format!("this is no backup that can be restored: {error}")))?;
-    if let Some(gateway) = node.unreadable_gateway(backup.resources()) {
-        return Err(Problem::conflict(format!(
-            "the passwords of gateway {gateway} are encrypted under another secret: start the cluster with the \
-             cluster.secret_file that it had when the backup was made"
-        )));
-    }
     if !restores(&node, &backup).await {
         return Err(Problem::conflict(
             "a node runs an older program, which knows no backups: upgrade all nodes first",
@@ -59,7 +63,11 @@ pub(crate) async fn restore(
     }
     let resources: usize = Kind::ALL.iter().map(|kind| backup.resources().all(*kind).len()).sum();
     let resources = resources + backup.sinks().len() + backup.routes().len();
-    let done = json!({ "resources": resources, "registrations": backup.registrations() });
+    let mut done = json!({ "resources": resources, "registrations": backup.registrations() });
+    let unreadable = unreadable_passwords(&node, &backup);
+    if !unreadable.is_empty() {
+        done["unreadable_passwords"] = unreadable.into();
+    }
     match decided(node.cluster().restore(backup)).await? {
         Some(Ok(())) => {
             caller.note(&node, "restored", "cluster", "backup", None).await;

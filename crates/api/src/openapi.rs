@@ -145,7 +145,11 @@ impl Document {
             .done();
         self.add("post", "/v1/restore", "restore", "puts a backup into an empty cluster")
             .takes_file("application/octet-stream")
-            .gives(&json!({"type": "object", "additionalProperties": {"type": "integer"}}))
+            .gives(&json!({
+                "type": "object",
+                "properties": {"unreadable_passwords": {"type": "array", "items": {"type": "string"}}},
+                "additionalProperties": {"type": "integer"},
+            }))
             .done();
     }
 

@@ -16,6 +16,10 @@ pub fn backup(client: &Client, path: &Path) -> Result {
     let bytes = client.download("/v1/backup")?;
     write(path, &bytes).map_err(|error| Failure::No(format!("cannot write {}: {error}", path.display())))?;
     say(&format!("{}: {} bytes", path.display(), bytes.len()));
+    eprintln!(
+        "note: passwords of gateways and sinks are encrypted in it. Keep their key too: the file that cluster.secret_file \
+         names, or on a single node secret.key in its data_dir"
+    );
     Ok(())
 }
 
@@ -26,6 +30,12 @@ pub fn restore(client: &Client, path: &Path) -> Result {
     let answer = client.post("/v1/restore", "application/octet-stream", &bytes)?;
     let count = |name: &str| answer.get(name).and_then(Value::as_u64).unwrap_or_default();
     say(&format!("{} resource(s), {} registration(s)", count("resources"), count("registrations")));
+    let unreadable = answer.get("unreadable_passwords").and_then(Value::as_array);
+    for resource in unreadable.into_iter().flatten().filter_map(Value::as_str) {
+        eprintln!(
+            "warning: {resource}: its password is encrypted under another key; apply it again, with the password"
+        );
+    }
     Ok(())
 }
 

@@ -234,14 +234,19 @@ impl NodeHandle {
         self.parts.site.wall()
     }
 
-    /// The first gateway with a password that was encrypted under another cluster's secret.
-    pub fn unreadable_gateway(&self, resources: &trunk::Resources) -> Option<trunk::Name> {
+    /// The gateways whose passwords are encrypted under another key than this cluster's.
+    pub fn unreadable_gateways(&self, resources: &trunk::Resources) -> Vec<trunk::Name> {
         let seal = &self.parts.seal;
         let is_closed = |gateway: &trunk::Gateway| {
             let mut accounts = gateway.accounts.iter();
             accounts.any(|it| it.password.open(&gateway.name, &it.username, seal).is_none())
         };
-        resources.gateways.values().find(|gateway| is_closed(gateway)).map(|gateway| gateway.name.clone())
+        resources
+            .gateways
+            .values()
+            .filter(|gateway| is_closed(gateway))
+            .map(|gateway| gateway.name.clone())
+            .collect()
     }
 
     /// What the node was told about itself.
