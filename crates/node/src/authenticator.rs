@@ -71,7 +71,7 @@ impl Authenticator {
         Authenticator { site, nonces, bans: Mutex::default(), proven }
     }
 
-    /// Whether nothing of a source is heard now.
+    /// Whether a source is banned now.
     pub(crate) fn is_banned(&self, source: IpAddr) -> bool {
         lock(&self.bans).is_banned(self.site.now(), source)
     }
@@ -106,7 +106,8 @@ impl Authenticator {
         };
         let identified = ask(&asked);
         let is_named = is_named(incoming.context, &incoming.flow);
-        if !is_named && self.is_banned(incoming.flow.remote.ip()) {
+        let is_banned = !is_named && self.is_banned(asked.source.ip());
+        if is_banned && !self.is_spared(incoming, claim.map(|_| &asked)) {
             refusals::note(&self.site, incoming, Rule::Banned, "");
             return Caller::Banned;
         }
@@ -118,15 +119,14 @@ impl Authenticator {
                     self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, true)
                 }
                 Checked::Right(used) => {
-                    lock(&self.site.refused).proved(incoming.flow.remote.ip());
-                    self.proven.note(anywhere(incoming.flow.remote.ip()), PROVEN);
+                    self.proved(&asked);
                     let party = Party::Trunk { name: trunk.name.clone(), account: Some(account) };
                     Caller::Admitted(Admission { party, strip, proof: Some(used) })
                 }
                 Checked::Stale => self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, true),
                 Checked::Foreign => self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, false),
                 Checked::Wrong { failed, salt } => {
-                    self.guessed(incoming, is_named, salt);
+                    self.guessed(&asked, is_named, salt);
                     let offered = offered(&ask(&asked.unnamed()), &trunk);
                     self.wrong(incoming, &offered, failed)
                 }
@@ -137,7 +137,7 @@ impl Authenticator {
         let owner = owner.filter(|(trunk, _)| trunk.access.takes(AuthMethod::Digest));
         let checked = self.check(incoming, &claim, owner);
         if let Checked::Wrong { salt, .. } = checked {
-            self.guessed(incoming, is_named, salt);
+            self.guessed(&asked, is_named, salt);
         }
         match (checked, owner, identified) {
             // Nothing is said of this before the digest is right (contract).
@@ -149,6 +149,28 @@ impl Authenticator {
                 self.wrong(incoming, &common(&candidates), failed)
             }
             (_, _, identified) => self.unclaimed(incoming, identified, 0),
+        }
+    }
+
+    /// Notes that a request has shown a right password.
+    fn proved(&self, asked: &RequestOrigin<'_>) {
+        let source = asked.source.ip();
+        lock(&self.site.refused).proved(source);
+        lock(&self.bans).proved(self.site.now(), source, asked.username.unwrap_or_default());
+        self.proven.note(anywhere(source), PROVEN);
+    }
+
+    /// Whether a request of a banned source is handled. Without credentials it is only challenged, and has no user name
+    /// yet: then it is enough that any account has authenticated from there.
+    fn is_spared(&self, incoming: &Incoming<'_>, with_credentials: Option<&RequestOrigin<'_>>) -> bool {
+        let (source, is_emergency) = (incoming.flow.remote.ip(), may_be_emergency(incoming));
+        let spares = |username| lock(&self.bans).spares(self.site.now(), source, username, is_emergency);
+        match with_credentials {
+            Some(asked) => spares(asked.username),
+            None => {
+                let from = incoming.message.from().ok().and_then(|from| from.parse_uri().ok());
+                is_emergency || self.has_proven(source) || spares(from.and_then(|uri| text(uri.user?)))
+            }
         }
     }
 
@@ -216,12 +238,13 @@ impl Authenticator {
 
     /// Wrong credentials of a source: after too many it is not heard. One that a trunk names stays heard, whatever its
     /// telephones do; and what answers a nonce that another source was given may be sent under a false address.
-    fn guessed(&self, incoming: &Incoming<'_>, is_named: bool, salt: u64) {
-        let source = incoming.flow.remote.ip();
-        if is_named || salt & MARK != self.mark(source) {
+    fn guessed(&self, asked: &RequestOrigin<'_>, is_named: bool, salt: u64) {
+        let source = asked.source.ip();
+        // During a ban every wrong password counts, or a nonce of another address would lift the limit.
+        if is_named || (salt & MARK != self.mark(source) && !self.is_banned(source)) {
             return;
         }
-        if lock(&self.bans).wrong(self.site.now(), source) {
+        if lock(&self.bans).wrong_for(self.site.now(), source, asked.username) {
             add(&self.site.metrics.bans);
             let seconds = BAN.as_secs();
             tracing::warn!(%source, seconds, "too many wrong passwords: the source is not heard for a while");
@@ -313,6 +336,14 @@ impl Authenticator {
         let taken = Taken { algorithms: &taken, without_qop };
         auth::check(&self.nonces, self.site.cluster.time(), &claim, kept, taken)
     }
+}
+
+/// Whether this is an INVITE for an emergency number, if its caller turns out to be a trunk.
+pub(crate) fn may_be_emergency(incoming: &Incoming<'_>) -> bool {
+    let (message, resources) = (&incoming.message, &incoming.context.resources);
+    resources.emergency.is_some()
+        && message.method() == Some(Method::Invite)
+        && resources.may_be_emergency(&call::called_user(message, 0))
 }
 
 /// The part of a nonce's number that depends on its source.

@@ -1,5 +1,8 @@
-//! Sources that guess passwords: after a few wrong ones a source that no trunk names is not heard for a while. Each node
-//! bans for itself, and remembers a bounded number of sources.
+//! Sources that guess passwords: after a few wrong ones, a source that no trunk names is banned for a while. Each node bans
+//! for itself, and remembers a bounded number of sources.
+//!
+//! A ban spares emergency calls, and accounts that have authenticated from that address. Their wrong passwords are
+//! rate-limited instead: each account by itself, and all other emergency calls of the source together.
 //!
 //! Pure.
 
@@ -13,13 +16,40 @@ use machine::Instant;
 #[derive(Debug, Default)]
 pub(crate) struct Bans {
     sources: BTreeMap<IpAddr, Guesses>,
+    /// By user name; only accounts that exist get here.
+    accounts: BTreeMap<String, Proven>,
+}
+
+/// Where an account has authenticated from last.
+#[derive(Debug)]
+struct Proven {
+    source: IpAddr,
+    at: Instant,
+    wrong: Mistakes,
+}
+
+/// Wrong passwords, of which one is forgotten every few seconds.
+#[derive(Debug, Clone, Copy, Default)]
+struct Mistakes {
+    /// When the last of them is forgotten.
+    until: Instant,
+}
+
+impl Mistakes {
+    fn add(&mut self, now: Instant) {
+        self.until = self.until.max(now) + FORGOTTEN;
+    }
+
+    fn are_too_many(self, now: Instant) -> bool {
+        self.until.since(now) > FORGOTTEN * GUESSES
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Guesses {
-    /// When the last of them is forgotten.
-    until: Instant,
-    /// Until when nothing is heard.
+    /// During a ban: those of emergency calls.
+    wrong: Mistakes,
+    /// Until when it is banned.
     banned: Option<Instant>,
 }
 
@@ -35,19 +65,66 @@ impl Bans {
         if !self.has_room(now) {
             return false;
         }
-        let guesses = self.sources.entry(network(source)).or_insert(Guesses { until: now, banned: None });
-        if guesses.is_banned(now) {
+        let guesses = self
+            .sources
+            .entry(network(source))
+            .or_insert(Guesses { wrong: Mistakes::default(), banned: None });
+        guesses.wrong.add(now);
+        if guesses.is_banned(now) || !guesses.wrong.are_too_many(now) {
             return false;
         }
-        guesses.until = guesses.until.max(now) + FORGOTTEN;
-        if guesses.until.since(now) <= FORGOTTEN * GUESSES {
-            return false;
-        }
-        *guesses = Guesses { until: now + BAN, banned: Some(now + BAN) };
+        *guesses = Guesses { wrong: Mistakes::default(), banned: Some(now + BAN) };
         true
     }
 
-    /// Whether nothing of a source is heard now.
+    /// A wrong password under this user name; whether that begins a ban.
+    pub(crate) fn wrong_for(&mut self, now: Instant, source: IpAddr, username: Option<&str>) -> bool {
+        let is_spared = self.is_banned(now, source) && self.proven(now, source, username).is_some();
+        match username.filter(|_| is_spared).and_then(|name| self.accounts.get_mut(name)) {
+            Some(account) => {
+                account.wrong.add(now);
+                false
+            }
+            None => self.wrong(now, source),
+        }
+    }
+
+    /// An account has authenticated.
+    pub(crate) fn proved(&mut self, now: Instant, source: IpAddr, username: &str) {
+        let source = network(source);
+        if let Some(known) = self.accounts.get_mut(username) {
+            (known.source, known.at) = (source, now);
+            return;
+        }
+        // Accounts may have been deleted. At each power of two, so that an entry costs the same on average.
+        if self.accounts.len().is_power_of_two() {
+            self.accounts.retain(|_, it| now.since(it.at) < SPARED);
+        }
+        self.accounts.insert(username.to_owned(), Proven { source, at: now, wrong: Mistakes::default() });
+    }
+
+    /// Whether a request of a banned source is handled all the same.
+    pub(crate) fn spares(
+        &self,
+        now: Instant,
+        source: IpAddr,
+        username: Option<&str>,
+        is_emergency: bool,
+    ) -> bool {
+        match self.proven(now, source, username) {
+            Some(account) => !account.wrong.are_too_many(now),
+            None => {
+                is_emergency
+                    && self.sources.get(&network(source)).is_none_or(|it| !it.wrong.are_too_many(now))
+            }
+        }
+    }
+
+    fn proven(&self, now: Instant, source: IpAddr, username: Option<&str>) -> Option<&Proven> {
+        self.accounts.get(username?).filter(|it| it.source == network(source) && now.since(it.at) < SPARED)
+    }
+
+    /// Whether a source is banned now.
     pub(crate) fn is_banned(&self, now: Instant, source: IpAddr) -> bool {
         !self.sources.is_empty()
             && self.sources.get(&network(source)).is_some_and(|guesses| guesses.is_banned(now))
@@ -56,7 +133,7 @@ impl Bans {
     /// Makes room where that is possible without letting anybody off.
     fn has_room(&mut self, now: Instant) -> bool {
         if self.sources.len() >= SOURCES_MAX {
-            self.sources.retain(|_, guesses| guesses.until > now);
+            self.sources.retain(|_, guesses| guesses.wrong.until > now || guesses.is_banned(now));
         }
         if self.sources.len() >= SOURCES_MAX {
             self.sources.retain(|_, guesses| guesses.is_banned(now));
@@ -79,6 +156,8 @@ const GUESSES: u32 = 10;
 const FORGOTTEN: Duration = Duration::from_secs(6);
 /// How long a ban lasts.
 pub(crate) const BAN: Duration = Duration::from_secs(300);
+/// For how long a right password spares its account: longer than any registration lasts.
+const SPARED: Duration = Duration::from_secs(24 * 3_600);
 /// Most sources that are remembered.
 const SOURCES_MAX: usize = 10_000;
 
@@ -143,5 +222,25 @@ mod tests {
             assert!(bans.sources.len() <= SOURCES_MAX);
         }
         assert!(bans.is_banned(at(1), guesser));
+    }
+
+    #[test]
+    fn a_ban_spares_proven_accounts_and_emergency_calls_and_limits_their_wrong_passwords() {
+        let (mut bans, shared) = (Bans::default(), source("192.0.2.9"));
+        bans.proved(at(0), shared, "doctor");
+        bans.proved(at(0), source("192.0.2.10"), "elsewhere");
+        assert!((0..11).any(|_| bans.wrong_for(at(1), shared, Some("bakery"))));
+        let spared =
+            |bans: &Bans, now, name| [false, true].map(|sos| bans.spares(at(now), shared, Some(name), sos));
+        assert_eq!(
+            ["doctor", "bakery", "elsewhere"].map(|it| spared(&bans, 2, it)),
+            [[true; 2], [false, true], [false, true]]
+        );
+        // Eleven at once, and then one every six seconds.
+        (0..11).for_each(|n| assert!(!bans.wrong_for(at(2), shared, Some(&format!("guess{n}")))));
+        assert_eq!([spared(&bans, 2, "bakery"), spared(&bans, 2, "doctor")], [[false; 2], [true; 2]]);
+        assert_eq!(spared(&bans, 8, "bakery"), [false, true]);
+        (0..11).for_each(|_| assert!(!bans.wrong_for(at(8), shared, Some("doctor"))));
+        assert_eq!([spared(&bans, 8, "doctor"), spared(&bans, 14, "doctor")], [[false; 2], [true; 2]]);
     }
 }

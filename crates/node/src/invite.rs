@@ -8,7 +8,7 @@ use transport::Standing;
 use trunk::{Party, Trunk};
 
 use crate::actor::call::Msg;
-use crate::authenticator::{Admission, Authenticator, Caller};
+use crate::authenticator::{Admission, Authenticator, Caller, may_be_emergency};
 use crate::calls::NewCall;
 use crate::dispatcher::Dispatcher;
 use crate::emergency::EmergencyCalls;
@@ -56,7 +56,7 @@ impl Invites {
     ///    must not hear now that there is no room for it.
     /// 2. Emergency calls come before the majority, which they do not need.
     /// 3. The majority comes before overload: a node that is full refuses under its lease, and without a majority it has none.
-    /// 4. Overload comes before identity: to check a digest costs more than to refuse.
+    /// 4. Overload comes before identity: to check a digest costs more than to refuse. Not so for an emergency number (I-27).
     /// 5. Identity comes before the trunk's rules: it says whose these are.
     pub(crate) fn receive(&self, incoming: &Incoming<'_>) {
         let Some(key) = route::invite_key(&incoming.context.secret, &incoming.message) else {
@@ -73,10 +73,17 @@ impl Invites {
         if self.lease.is_cut_off() {
             return self.overload.refuse_unleased(incoming);
         }
-        if let Some(why) = self.no_room(&key) {
+        let no_room = self.no_room(&key);
+        if let Some(why) = no_room.filter(|_| !self.has_room_for_emergency(incoming, &key)) {
             return self.refuse(incoming, &key, why);
         }
-        match self.authenticator.identify(incoming) {
+        let caller = self.authenticator.identify(incoming);
+        if let (Some(why), Caller::Admitted(admission)) = (no_room, &caller)
+            && !is_emergency(incoming, admission)
+        {
+            return self.refuse(incoming, &key, why);
+        }
+        match caller {
             Caller::Admitted(admission) => self.begin(incoming, key, admission, false),
             Caller::Challenged(challenges) => self.responder.ask_for_credentials(incoming, &challenges),
             Caller::Refused(answer) => self.responder.refuse_with(incoming, &answer),
@@ -111,13 +118,9 @@ impl Invites {
         if self.site.cluster.may_speak() || !is_here {
             return Emergency::No;
         }
-        let is_emergency =
-            |strip| incoming.context.resources.is_emergency(&call::called_user(&incoming.message, strip));
         match self.authenticator.identify(incoming) {
-            Caller::Admitted(it) if it.party.trunk().is_some() && is_emergency(it.strip) => {
-                Emergency::Call(it)
-            }
-            Caller::Challenged(challenges) if is_emergency(0) => Emergency::Asked(challenges),
+            Caller::Admitted(it) if is_emergency(incoming, &it) => Emergency::Call(it),
+            Caller::Challenged(challenges) if may_be_emergency(incoming) => Emergency::Asked(challenges),
             _ => Emergency::No,
         }
     }
@@ -134,6 +137,12 @@ impl Invites {
     /// Why there is no room for a call, or was none for the INVITE that this is a copy of.
     fn no_room(&self, key: &InviteKey) -> Option<Full> {
         self.overload.full().or_else(|| self.overload.has_refused(key).then_some(Full::Busy))
+    }
+
+    /// Overload and a shortage keep back what an emergency call needs. It does need a node that serves and can write its log;
+    /// and the copy of an INVITE that was refused gets the same answer.
+    fn has_room_for_emergency(&self, incoming: &Incoming<'_>, key: &InviteKey) -> bool {
+        may_be_emergency(incoming) && self.site.readiness.takes_calls() && !self.overload.has_refused(key)
     }
 
     fn refuse(&self, incoming: &Incoming<'_>, key: &InviteKey, why: Full) {
@@ -190,6 +199,11 @@ impl Invites {
         let offered = offered.unwrap_or_default();
         Proof { used, again: self.authenticator.challenge_lines(incoming, &offered, 0, true) }
     }
+}
+
+fn is_emergency(incoming: &Incoming<'_>, admission: &Admission) -> bool {
+    let called = call::called_user(&incoming.message, admission.strip);
+    admission.party.trunk().is_some() && incoming.context.resources.is_emergency(&called)
 }
 
 fn trunk_of<'a>(incoming: &'a Incoming<'_>, party: &Party) -> Option<&'a Arc<Trunk>> {

@@ -350,8 +350,8 @@ impl StreamSink {
 }
 
 impl Sink for StreamSink {
-    /// Who guesses passwords may not; who is named by no trunk and no gateway may where there is room, since a peer of a
-    /// call need not be.
+    /// A source that no trunk or gateway admits may connect where there is room, since a peer of a call need not be admitted.
+    /// So may a banned one: its request may be an emergency call.
     fn welcome(&self, peer: Peer) -> Option<Standing> {
         let switch = self.switch()?;
         let context = switch.homes.at(peer.local)?.context();
@@ -360,9 +360,7 @@ impl Sink for StreamSink {
             return Some(Standing::Known);
         }
         if switch.authenticator.is_banned(peer.remote.ip()) {
-            let (site, source) = (&switch.site, peer.remote.ip());
-            lock(&site.refused).note(site.now(), source, Rule::Banned, Wanted::default, "");
-            return None;
+            return Some(Standing::Stranger);
         }
         Some(if is_known(&context, &flow) { Standing::Known } else { Standing::Stranger })
     }

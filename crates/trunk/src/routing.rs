@@ -211,6 +211,12 @@ impl Resources {
         self.emergency.is_some() && self.emergency_number(&Dialled::read(called)).is_some()
     }
 
+    /// The same before the caller is known: the user may begin with a tech prefix.
+    pub fn may_be_emergency(&self, called: &str) -> bool {
+        let stripped = crate::number::tech_prefix(called).and_then(|(_, bytes)| called.get(bytes..));
+        self.is_emergency(called) || stripped.is_some_and(|called| self.is_emergency(called))
+    }
+
     /// What an emergency gateway is asked for: the number of the list, or the service; `None` for any other call.
     fn emergency_number(&self, dialled: &Dialled<'_>) -> Option<String> {
         let numbers = &self.emergency.as_ref()?.numbers;

@@ -6,6 +6,7 @@ use auth::{Ha1, Offered};
 
 use super::bench::{header, request};
 use super::{Bench, Peer};
+use crate::supply::{Left, Supply};
 
 /// Two trunks at 127.0.0.5: `shop` by digest, `bank` by digest from elsewhere alone; and `shop` again from anywhere.
 const ACCOUNTS: &str = "\n[[trunk]]\nname = \"shop\"\ntenant = \"house\"\ncaller_ids = [\"+31201234567\"]\n\
@@ -392,6 +393,39 @@ async fn who_guesses_is_banned_and_nobody_else() {
             guesser.expect("SIP/2.0 407").await;
         }
     }
+}
+
+/// The neighbour shares the guesser's address. Then nearly all files are open, too.
+#[tokio::test]
+async fn i27_neither_a_neighbours_ban_nor_a_shortage_refuses_an_emergency_call() {
+    let open = ACCOUNTS.replace("networks = [\"127.0.0.5/32\"]\n", "");
+    let bench =
+        Bench::with(&format!("{open}\n[emergency]\nnumbers = [\"112\"]\ngateways = [\"carrier\"]\n")).await;
+    let peer = Peer::bind("127.0.0.5:0".parse().expect("literal")).await;
+    let call = async |name: &str, number: &str, user: User<'_>| {
+        let invite = |cseq| invite(name, cseq, peer.at).replacen("+493012345678", number, 1);
+        peer.send(bench.sip, &invite(1)).await;
+        let asked = peer.expect("SIP/2.0 407").await;
+        let line = user.answer(header(&asked, "Proxy-Authenticate"), "INVITE", 1);
+        peer.send(bench.sip, &with(&invite(2), &line)).await;
+    };
+    call("before", "+493011", SHOP).await;
+    bench.callee.expect("INVITE sip:+493011@").await;
+    let other = User { name: "shop-2", password: "two" };
+    for guess in 0..11 {
+        call(&format!("guess{guess}"), "+493012", User { password: "wrong", ..other }).await;
+        peer.expect("SIP/2.0 407").await;
+    }
+    call("banned", "+493013", other).await;
+    bench.until("it is dropped", || bench.node.counters().drops(crate::metrics::Drop::Banned) == 1).await;
+    call("neighbour", "+493014", SHOP).await;
+    bench.callee.expect("INVITE sip:+493014@").await;
+
+    bench.node.counters().supplies.note(Supply::Files, Left { free: 1, size: 1_024 });
+    peer.send(bench.sip, &invite("ordinary", 1, peer.at)).await;
+    peer.expect("SIP/2.0 503").await;
+    call("help", "112", other).await;
+    bench.callee.expect("INVITE sip:112@").await;
 }
 
 /// Threat 1: a trunk whose accounts may come from anywhere tells a scanner nothing; who wants something is asked who it is.
