@@ -27,6 +27,7 @@ mod nat;
 mod packet;
 mod ports;
 mod quality;
+mod rebinding;
 mod reception;
 mod secured;
 mod session;

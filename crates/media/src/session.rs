@@ -6,7 +6,8 @@
 //!
 //! **Latching.** Where the entry names a latch address (the source of the peer's SIP, and only where its SDP
 //! names another), the first valid RTP packet from that address tells the peer's real port. From then on
-//! only that very address and port are heard, until the next offer or answer. If the first valid packet comes
+//! only that very address and port are heard, until the next offer or answer, or until the stream moves to
+//! another port of that address (`rebinding.rs`). If the first valid packet comes
 //! from the signalled address after all, the peer is a media server apart from its SIP server, and
 //! the latch closes on what was signalled.
 
@@ -24,6 +25,7 @@ use crate::copies::{Copies, Copy};
 use crate::digits::Converter;
 use crate::mos::mos_x100;
 use crate::packet::{RtpHeader, header_length, is_rtcp, read_rtp};
+use crate::rebinding::Rebinding;
 use crate::reception::Reception;
 use crate::secured::Secured;
 use crate::source_port::SourcePorts;
@@ -99,6 +101,7 @@ struct Side {
     latch: Latch,
     rtcp_learned: bool,
     ports: SourcePorts,
+    rebinding: Rebinding,
     /// How many packets in a row came from the very address that its media goes to.
     steady: u32,
     reception: Reception,
@@ -477,6 +480,7 @@ impl Side {
             rtcp_learned: false,
             steady: 0,
             ports: SourcePorts::default(),
+            rebinding: Rebinding::default(),
             reception: Reception::default(),
             figures: SideFigures::default(),
             heard_at: now,
@@ -490,6 +494,7 @@ impl Side {
         self.steady = 0;
         let moved = config.remote != self.config.remote || config.latch != self.config.latch;
         if moved {
+            self.rebinding.signalled(now, self.remote.map(|it| it.rtp));
             self.remote = config.remote;
             self.rtcp_learned = false;
             self.ports.signalled(now);
@@ -512,7 +517,8 @@ impl Side {
         from: SocketAddr,
         bytes: &mut [u8],
     ) -> Result<Heard, DropReason> {
-        if !self.is_expected(from) {
+        let rebinds = !self.is_expected(from) && self.may_rebind(now, kind, from, bytes);
+        if !rebinds && !self.is_expected(from) {
             if self.remote.is_none() {
                 self.ports.note_early(now, from);
             }
@@ -527,7 +533,7 @@ impl Side {
                     return Err(DropReason::Invalid);
                 };
                 // Under SRTP the tag tells whose it is.
-                let listens = self.remote.filter(|_| self.config.keys.is_none());
+                let listens = self.remote.filter(|_| self.config.keys.is_none() && !rebinds);
                 if listens.is_some_and(|it| !self.ports.hears(it.rtp, from, header.ssrc)) {
                     self.figures.strange += 1;
                     return Err(DropReason::Stranger);
@@ -541,6 +547,10 @@ impl Side {
         self.figures.packets += 1;
         self.figures.bytes += bytes.len() as u64;
         self.heard_at = now;
+        self.rebinding.received(heard.header.map(|it| it.ssrc));
+        if rebinds {
+            (self.latch, self.rtcp_learned) = (Latch::Open(from.ip()), false);
+        }
         heard.latched = self.close_latch(from);
         let same = self.remote.is_some_and(|remote| remote.rtp == from);
         self.steady = if same { self.steady.saturating_add(1) } else { 0 };
@@ -573,6 +583,15 @@ impl Side {
             Latch::Open(ip) => from.ip() == ip || remote.is_some_and(|remote| remote.ip() == from.ip()),
             Latch::Learned(_) => remote == Some(from),
         }
+    }
+
+    /// Whether a packet from another port of the learned address may take over the stream.
+    fn may_rebind(&self, now: Instant, kind: RelayKind, from: SocketAddr, bytes: &[u8]) -> bool {
+        let Some(learned) = self.remote.filter(|_| self.latch == Latch::Learned(from.ip())) else {
+            return false;
+        };
+        let header = matches!(kind, RelayKind::Rtp { .. }).then(|| read_rtp(bytes)).flatten();
+        self.rebinding.allows(now, (learned.rtp, self.heard_at), header.map(|it| it.ssrc))
     }
 
     /// After a valid packet: closes an open latch; true if that changed the address in use.

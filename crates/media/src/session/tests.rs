@@ -594,3 +594,36 @@ fn who_was_sending_long_before_the_answer_does_not_take_the_latch() {
         assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to(latched));
     }
 }
+
+/// Whether a packet of the callee with this SSRC passes at this time.
+fn passes(stream: &mut Stream, ms: u64, from: &str, ssrc: u8) -> bool {
+    let mut packet = [0x80, 8, 0, 1, 0, 0, 0, 160, 0, 0, 0, ssrc];
+    matches!(
+        stream.0.received(at(ms), Egress, Component::Rtp, addr(from), &mut packet, 12),
+        Verdict::Forward { .. }
+    )
+}
+
+#[test]
+fn a_stream_follows_its_nat_to_another_port_and_a_neighbour_cannot_take_it() {
+    let mut stream = Stream::new(entry());
+    assert!(passes(&mut stream, 10_000, "203.0.113.9:61000", 7));
+    assert!(!passes(&mut stream, 10_100, "203.0.113.9:62000", 7), "the learned port is not silent yet");
+    assert!(!passes(&mut stream, 19_000, "203.0.113.9:63000", 9), "another stream, however long the silence");
+    assert!(!passes(&mut stream, 19_000, "203.0.113.10:62000", 7), "another address");
+    assert!(passes(&mut stream, 19_000, "203.0.113.9:62000", 7));
+    assert_eq!(stream.0.remote(Egress).map(|it| it.rtp), Some(addr("203.0.113.9:62000")));
+    assert!(!passes(&mut stream, 19_020, "203.0.113.9:61000", 7));
+}
+
+#[test]
+fn late_packets_of_the_old_stream_do_not_keep_a_peer_from_moving() {
+    let mut stream = Stream::new(entry());
+    assert!(passes(&mut stream, 10_000, "203.0.113.9:61000", 7));
+    let egress = side("198.51.100.7:10002", Some("10.0.0.5:5004"), Some("203.0.113.9"));
+    stream.0.update(at(10_010), RelayEntry { egress, ..entry() });
+    assert!(passes(&mut stream, 10_020, "203.0.113.9:61000", 7));
+    assert!(passes(&mut stream, 10_220, "203.0.113.9:61004", 9));
+    assert_eq!(stream.0.remote(Egress).map(|it| it.rtp), Some(addr("203.0.113.9:61004")));
+    assert!(!passes(&mut stream, 11_000, "203.0.113.9:63000", 11), "it has moved, once");
+}
