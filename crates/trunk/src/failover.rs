@@ -1,6 +1,6 @@
 //! What follows a failed attempt.
 
-use crate::settings::{AfterProgress, Delivery};
+use crate::settings::{AfterProgress, Delivery, StatusPattern};
 
 /// How an attempt ended, other than by an answer of the 2xx class.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum Next {
 impl Delivery {
     /// What follows an attempt that ended so. `progressed`: a provisional response other than 100 was relayed.
     ///
-    /// A 6xx ends the search everywhere (RFC 3261 §16.7 step 5).
+    /// A 6xx ends the search (RFC 3261 §16.7 step 5), unless `failover_on` has that very code: some carriers block with 603.
     pub fn after(&self, outcome: Outcome, progressed: bool) -> Next {
         // Ringing twice confuses the caller, and early media of two targets can't be merged.
         if progressed && self.after_progress == AfterProgress::Stop {
@@ -35,8 +35,9 @@ impl Delivery {
             Outcome::NoAnswer | Outcome::Unreachable => return Next::NextTarget,
             Outcome::Status(status) => status,
         };
-        let listed = |list: &[crate::settings::StatusPattern]| list.iter().any(|one| one.matches(status));
-        if status >= 600 || listed(&self.stop_on) || !listed(&self.failover_on) {
+        let listed = |list: &[StatusPattern]| list.iter().any(|one| one.matches(status));
+        let is_global = status >= 600 && !self.failover_on.contains(&StatusPattern::Code(status));
+        if is_global || listed(&self.stop_on) || !listed(&self.failover_on) {
             return Next::Stop;
         }
         Next::NextTarget

@@ -411,11 +411,13 @@ fn kw5_ps23_malfunction_goes_on_and_busy_stops() {
     }
     assert_eq!(delivery.after(Outcome::NoAnswer, false), Next::NextTarget);
     assert_eq!(delivery.after(Outcome::Unreachable, false), Next::NextTarget);
-    // A 6xx ends every search, even where the list says otherwise (RFC 3261 §16.7 step 5).
+    // A 6xx ends every search, even where the list has its class (RFC 3261 §16.7 step 5).
     let all = ["4xx", "5xx", "6xx"].into_iter().filter_map(crate::settings::StatusPattern::parse).collect();
     let eager = Delivery { failover_on: all, stop_on: Vec::new(), ..Delivery::default() };
     assert_eq!(eager.after(Outcome::Status(404), false), Next::NextTarget);
     assert_eq!(eager.after(Outcome::Status(604), false), Next::Stop);
+    let named = Delivery { failover_on: vec![crate::settings::StatusPattern::Code(603)], ..eager.clone() };
+    assert_eq!([603, 604].map(|it| named.after(Outcome::Status(it), false)), [Next::NextTarget, Next::Stop]);
     // A code in both lists stops: the hunt-stop list is the narrower rule.
     let both =
         Delivery { stop_on: crate::settings::StatusPattern::parse("503").into_iter().collect(), ..delivery };
