@@ -3,6 +3,7 @@
 use smallvec::SmallVec;
 use thiserror::Error;
 
+use crate::Codec;
 use crate::media::{Media, Transport};
 use crate::rewrite::refuse;
 use crate::session::Session;
@@ -167,7 +168,12 @@ fn names_a_key(offered: &Media<'_>, answered: &Media<'_>) -> bool {
 
 /// Whether two descriptions have a codec in common; by name, since the answerer may number it anew.
 fn share_codec(offered: &Media<'_>, answered: &Media<'_>) -> bool {
-    let offered: SmallVec<[_; 8]> = offered.codecs().collect();
+    let mut offered: SmallVec<[_; 8]> = offered.codecs().collect();
+    // Digits and comfort noise only accompany audio; a stream of nothing else may be answered so.
+    let is_audio = |it: &Codec<'_>| !it.is_telephone_event() && !it.is("CN");
+    if offered.iter().any(is_audio) {
+        offered.retain(|it| is_audio(it));
+    }
     answered.codecs().any(|theirs| {
         offered.iter().any(|ours| {
             (theirs.is(ours.name) && theirs.clock_rate == ours.clock_rate)
@@ -192,6 +198,15 @@ mod tests {
 
     const AUDIO: &str = "m=audio 4000 RTP/AVP 0 8\n";
     const VIDEO: &str = "m=video 4002 RTP/AVP 31\n";
+
+    /// RFC 3264 §6.1.
+    #[test]
+    fn telephone_events_alone_are_no_common_codec() {
+        let with =
+            |codec: u8| format!("m=audio 9 RTP/AVP {codec} 13 101\na=rtpmap:101 telephone-event/8000\n");
+        assert_eq!(check(&with(0), &with(8)), Err(AnswerError::NoCommonCodec { index: 0 }));
+        assert!(check(&with(0), &with(0)).is_ok());
+    }
 
     #[test]
     fn kw31_an_answer_has_the_offers_streams_in_its_order() {
