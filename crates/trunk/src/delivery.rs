@@ -124,12 +124,13 @@ impl<'a> Expansion<'a> {
         number.is_some_and(|number| number.trunk == owner.name && number.delivery.is_empty())
     }
 
-    /// One of our numbers, else the PSTN by the ways of the trunk that sends the call there.
+    /// One of our numbers, else the PSTN, by the routes and under the destination rules of the trunk that sends the call there.
     fn add_called(&mut self, by: &Trunk, called: &str, is_failover: bool) {
         let resources = self.resources;
         let found = resources.number(called);
         match found.and_then(|number| Some((number, resources.trunks.get(&number.trunk)?))) {
             Some((number, owner)) => self.add_number(number, owner, is_failover),
+            None if by.destinations.check(called, by.identity.number_format).is_err() => {}
             None => {
                 let carried = resources.carried(by.tenant.as_ref(), called, self.draw);
                 self.targets.append(carried, is_failover);

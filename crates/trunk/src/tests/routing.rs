@@ -321,6 +321,21 @@ fn fr41_another_number_of_the_same_trunk_is_no_failover() {
 }
 
 #[test]
+fn a_number_is_not_forwarded_to_a_destination_that_its_trunk_may_not_dial() {
+    let mut pbx = trunk("a", "10.0.0.0/24");
+    pbx.settings.destinations.deny_prefixes = vec!["+882".to_owned()];
+    pbx.settings.delivery.targets = vec![spec("number:+88212345678"), spec("number:+4930123456")];
+    pbx.settings.delivery.failover = vec![spec("number:0088212345678")];
+    let set = Set::new().trunk(pbx).number(number("+31201234567", "a"));
+    let resources = set.gateway(gateway("g", "sip:192.0.2.1", &[])).build();
+    let plan = plan(&resources, &carrier("g"), "+31201234567");
+    assert_eq!(
+        plan.targets.iter().map(|it| it.uri.as_str()).collect::<Vec<_>>(),
+        ["sip:+4930123456@192.0.2.1"]
+    );
+}
+
+#[test]
 fn a_number_without_a_reachable_target_says_so() {
     let mut silent = trunk("a", "10.0.0.0/24");
     silent.settings.delivery.targets = vec![spec("account:1"), spec("account:2")];
