@@ -19,6 +19,8 @@ struct Stage {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
     Foreground,
+    /// Runs only if `--only` names it.
+    OnRequest,
     Background,
     Idle,
 }
@@ -82,6 +84,11 @@ impl Stages {
         self.push(name, Mode::Foreground, action)
     }
 
+    /// Appends a stage that runs only if `--only` names it.
+    pub fn on_request(self, name: &'static str, action: impl Action) -> Self {
+        self.push(name, Mode::OnRequest, action)
+    }
+
     /// Appends a stage that runs beside the following ones, until the next [`Stages::join`].
     pub fn background(self, name: &'static str, action: impl Action) -> Self {
         self.push(name, Mode::Background, action)
@@ -116,7 +123,7 @@ impl Stages {
         let wanted = |name: &str| {
             (only.is_empty() || only.iter().any(|o| o == name)) && !skip.iter().any(|s| s == name)
         };
-        self.stages.retain(|stage| wanted(stage.name));
+        self.stages.retain(|stage| wanted(stage.name) && !(only.is_empty() && stage.mode == Mode::OnRequest));
         if let [single] = &mut self.stages[..] {
             single.mode = Mode::Foreground;
         }
@@ -163,7 +170,7 @@ impl Stages {
                 break;
             }
             let name = stage.name;
-            if stage.mode == Mode::Foreground {
+            if matches!(stage.mode, Mode::Foreground | Mode::OnRequest) {
                 println!("\n== {name}");
                 ended.push((name, announce(name, stage.run())));
             } else {
@@ -238,6 +245,16 @@ mod tests {
         let stages = Stages::new("test").stage("lint", || Ok(()));
         let failure = stages.select(&["lnit".to_owned()], &[]).err().expect("no such stage");
         assert_eq!(failure.to_string(), "there is no stage `lnit`; known are: lint");
+    }
+
+    #[test]
+    fn a_stage_on_request_runs_only_if_it_is_named() {
+        let chosen = |only: &[String]| {
+            let stages = Stages::new("test").stage("a", || Ok(())).on_request("b", || Ok(()));
+            verdicts(stages.select(only, &[]).expect("it is known"))
+        };
+        assert_eq!(chosen(&[]), [("a", "ok")]);
+        assert_eq!(chosen(&["b".to_owned()]), [("b", "ok")]);
     }
 
     #[test]

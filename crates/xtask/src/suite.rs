@@ -60,7 +60,7 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         None => stages,
     };
     match length {
-        Length::Test => stages,
+        Length::Test => stages.on_request("docs", lint::docs),
         // Each takes minutes. What the fuzz targets assert, seeded tests of each crate assert, too.
         Length::Prove => stages
             .stage("docs", lint::docs)
