@@ -178,7 +178,7 @@ impl Table {
         if is_second && before.is_some() {
             return None;
         }
-        // Where both ends dialled, the second connection is no sign of another process. A real twin dials again.
+        // Simultaneous dials give two connections from one process. A duplicate node id is detected at its next dial.
         state.part(node, if before == Some(true) { Refusal::Linked } else { Refusal::Twin });
         let member = state.peers.get_mut(&node)?;
         let link = Link { serial, lanes: Arc::default(), connection, is_second };

@@ -20,7 +20,7 @@ pub(crate) struct Bans {
     accounts: BTreeMap<String, Proven>,
 }
 
-/// Where an account has authenticated from last.
+/// The last successful authentication of an account.
 #[derive(Debug)]
 struct Proven {
     source: IpAddr,

@@ -116,7 +116,7 @@ impl Index {
         index
     }
 
-    /// Whoever admits this source, the longest network first; trunks before gateways, then by name. Of trunks that only
+    /// The parties that admit this source, the longest network first; trunks before gateways, then by name. Of trunks that only
     /// a user name tells apart, one stands for all that are alike: see [`Index::admits_by_username`].
     pub(crate) fn candidates(&self, source: IpAddr, transport: Transport, local_port: u16) -> Found<'_> {
         let source = source.to_canonical();

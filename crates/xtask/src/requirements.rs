@@ -124,7 +124,7 @@ fn read(path: &Path) -> Result<String, Failure> {
     fs::read_to_string(path).map_err(|error| Failure::File { path: path.to_owned(), error })
 }
 
-/// How tests ended, by their names without modules.
+/// The result of each test, by its name without modules.
 fn results(outcomes: &[Outcome]) -> BTreeMap<&str, &str> {
     let verdict = |it: &Outcome| if it.passed { "ok" } else { "FAILED" };
     outcomes.iter().filter_map(|it| Some((it.name.rsplit("::").next()?, verdict(it)))).collect()

@@ -25,7 +25,7 @@ enum Mode {
     Idle,
 }
 
-/// How a stage ended, and how long it took.
+/// The result and the duration of a stage.
 type Ended = (Result<(), Failure>, Duration);
 
 impl Stage {

@@ -26,7 +26,7 @@ pub struct Receiver {
     control: ControlReceiver,
     /// Those heard last stand last.
     sources: VecDeque<Source>,
-    /// How far sources may have come: under the key before this one, or by what a predecessor recorded.
+    /// The rollover position of each SSRC, from the previous key or from the call's record.
     recorded: Vec<SrtpMark>,
 }
 
