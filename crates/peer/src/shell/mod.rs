@@ -2,6 +2,7 @@
 //! module of this crate that touches the system; the simulation brings its own world instead.
 
 mod clock;
+mod loopback;
 mod network;
 mod register;
 mod rtp;
@@ -11,6 +12,7 @@ use std::io;
 use std::sync::Arc;
 
 pub use clock::SystemClock;
+pub use loopback::unused_address;
 pub use network::Sockets;
 pub(crate) use register::Registration;
 pub use rtp::{Rtp, RtpHandle};

@@ -198,23 +198,24 @@ const DATAGRAM_MAX: usize = 4096;
 mod tests {
     use super::*;
 
-    fn free() -> SocketAddr {
-        UdpSocket::bind("127.0.0.1:0").expect("bind").local_addr().expect("bound")
-    }
+    use crate::shell::unused_address;
 
     #[test]
     fn calls_back_to_back_are_all_good_and_nobody_there_is_all_lost() {
-        let callee = free();
+        let callee = unused_address();
         let phases = vec![Phase { rate: 500.0, seconds: 0.2 }, Phase { rate: 1000.0, seconds: 0.1 }];
-        let args =
-            StrictArgs { phases, hold: Duration::from_millis(50), ..StrictArgs::new(callee, free(), callee) };
+        let args = StrictArgs {
+            phases,
+            hold: Duration::from_millis(50),
+            ..StrictArgs::new(callee, unused_address(), callee)
+        };
         let report = run(&args).expect("a run");
         assert_eq!((report.placed, report.good, report.duplicates), (200, 200, 0), "{report:?}");
         assert_eq!((report.callee_invites, report.callee_acks, report.callee_byes), (200, 200, 200));
         assert_eq!(report.good_by_second.iter().sum::<u64>(), 200);
         assert!(report.pdd_us.p50 > 0 && report.pdd_us.p50 <= report.pdd_us.p999);
 
-        let nobody = StrictArgs { target: free(), patience: Duration::from_millis(20), ..args };
+        let nobody = StrictArgs { target: unused_address(), patience: Duration::from_millis(20), ..args };
         let report = run(&nobody).expect("a run");
         assert_eq!((report.placed, report.good, report.unanswered), (200, 0, 200), "{report:?}");
     }

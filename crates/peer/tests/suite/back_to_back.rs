@@ -1,25 +1,20 @@
 //! The load's caller and callee against each other over loopback, without a node in between: what the peers
 //! promise each other, the node has to keep.
 
-use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use peer::load::{LoadArgs, Report, run};
+use peer::shell::unused_address;
 use peer::{Mix, Transport};
 
-/// A free address on loopback, for UDP and most likely for TCP.
-fn free() -> SocketAddr {
-    UdpSocket::bind("127.0.0.1:0").expect("bind").local_addr().expect("bound")
-}
-
 fn pair(calls: u64, mix: Mix) -> LoadArgs {
-    let callee = free();
+    let callee = unused_address();
     LoadArgs {
         rate: 400.0,
         calls,
         callee_listen: Some(callee),
         mix: Mix { hold: Duration::from_millis(100), ..mix },
-        ..LoadArgs::new(callee, free())
+        ..LoadArgs::new(callee, unused_address())
     }
 }
 
@@ -45,7 +40,7 @@ fn two_hundred_calls_over_tcp() {
 
 #[test]
 fn one_address_can_be_both_ends() {
-    let address = free();
+    let address = unused_address();
     for transport in [Transport::Udp, Transport::Tcp] {
         let args = LoadArgs { transport, callee_listen: None, ..pair(20, Mix::default()) };
         assert_eq!(good(&LoadArgs { target: address, listen: address, ..args }).answered, 20);
@@ -99,7 +94,7 @@ fn refusals_are_failures_by_their_status() {
 #[test]
 fn without_retransmission_nobody_there_is_a_failure_at_once_when_patience_ends() {
     let args = pair(3, Mix::default());
-    let nobody = free();
+    let nobody = unused_address();
     let args = LoadArgs {
         target: nobody,
         callee_listen: None,

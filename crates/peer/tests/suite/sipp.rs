@@ -1,23 +1,13 @@
 //! Our caller and callee against SIPp's built-in scenarios: a third implementation says that ours speak SIP.
 //! Needs `sipp` (Debian: sip-tester).
 
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use peer::load::{LoadArgs, run};
+use peer::shell::unused_address;
 use peer::{Mix, Transport};
-
-/// A port of loopback that is free for UDP and TCP.
-fn free() -> SocketAddr {
-    loop {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
-        let address = listener.local_addr().expect("bound");
-        if UdpSocket::bind(address).is_ok() {
-            return address;
-        }
-    }
-}
 
 /// SIPp in the foreground with these words; ended when dropped.
 struct Sipp(Child);
@@ -26,7 +16,7 @@ impl Sipp {
     fn start(words: &str) -> Sipp {
         let child = Command::new("sipp")
             .args(words.split_whitespace())
-            .args(["-i", "127.0.0.1", "-nostdin", "-max_socket", "500"])
+            .args(["-i", &unused_address().ip().to_string(), "-nostdin", "-max_socket", "500"])
             .current_dir(std::env::temp_dir())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -46,7 +36,7 @@ impl Drop for Sipp {
 /// SIPp's `uas` answers at once and waits for BYE; over UDP it may not listen yet when the first INVITE comes,
 /// which the INVITE's retransmission heals.
 fn our_caller(transport: Transport) {
-    let uas = free();
+    let uas = unused_address();
     let mode = if transport == Transport::Tcp { "t1" } else { "u1" };
     let _sipp = Sipp::start(&format!("-sn uas -p {} -t {mode}", uas.port()));
     if transport == Transport::Tcp {
@@ -57,7 +47,7 @@ fn our_caller(transport: Transport) {
         calls: 100,
         transport,
         mix: Mix { hold: Duration::from_millis(200), ..Mix::default() },
-        ..LoadArgs::new(uas, free())
+        ..LoadArgs::new(uas, unused_address())
     };
     let report = run(&args).expect("a run");
     assert!(report.is_good(), "{report:?}");
@@ -66,7 +56,7 @@ fn our_caller(transport: Transport) {
 
 /// SIPp's `uac` places 100 calls and exits 0 if all of them went well.
 fn our_callee(transport: Transport) {
-    let callee = free();
+    let callee = unused_address();
     let mode = if transport == Transport::Tcp { "t1" } else { "u1" };
     let runner = std::thread::spawn(move || {
         let args = LoadArgs {
@@ -81,7 +71,7 @@ fn our_callee(transport: Transport) {
     if transport == Transport::Tcp {
         await_listener(callee);
     }
-    let port = free().port();
+    let port = unused_address().port();
     let mut sipp = Sipp::start(&format!("-sn uac {callee} -p {port} -t {mode} -r 100 -m 100 -d 200"));
     let status = sipp.0.wait().expect("ran");
     assert!(status.success(), "SIPp says {status}");
