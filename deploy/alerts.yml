@@ -43,6 +43,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: one write to the log in a hundred takes longer than 0.1 s"
+      - alert: BanyanDetectIsTooShort
+        expr: banyan_detect_needed_milliseconds > 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the round trip to other nodes needs cluster.detect of {{ $value }} ms"
       - alert: BanyanStoodStill
         expr: increase(banyan_stood_still_total[10m]) > 0
         labels: { severity: ticket }

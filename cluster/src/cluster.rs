@@ -610,11 +610,16 @@ impl Shared {
         } else if let Some(node) = self.left_over() {
             tracing::info!(%node, "a node that is no member any more is forgotten");
             self.proposer.tell(Command::Remove(node), Urgency::Urgent);
-        } else if self.seams.clock.now().since(self.replica.heard().1) >= IDLE {
+        } else if self.seams.clock.now().since(self.replica.heard().1) >= self.replica.read(idle) {
             // What ends by time (windows, answers that are kept) ends in an idle cluster too.
             self.proposer.tell(Command::Tick, Urgency::Lazy);
         }
     }
+}
+
+/// After how long without a command one is made. The last before a power cut says until when calls are billed.
+fn idle(state: &State) -> Duration {
+    if state.live().iter().next().is_some() { IDLE / 5 } else { IDLE }
 }
 
 pub(crate) fn chance(seams: &Seams) -> Rng {

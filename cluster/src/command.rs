@@ -134,6 +134,10 @@ pub enum Command {
     Shard(Box<ShardCommand>),
     /// What a shard is told by the main group. Since version 10.
     Orders(Box<Parcel<Order>>),
+    /// Whether the proposer is out of disk, files or memory. Since version 14.
+    Exhausted(bool),
+    /// Ends the registration of an account of a trunk. Since version 14.
+    Unbind(Name, u8),
 }
 
 impl Command {
@@ -164,6 +168,8 @@ impl Command {
             | Command::Access(_)
             | Command::Edit(_)
             | Command::Certificate(_)
+            | Command::Exhausted(_)
+            | Command::Unbind(..)
             | Command::Seat(_) => true,
             Command::Call { .. }
             | Command::CdrsDurable(_)

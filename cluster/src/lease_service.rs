@@ -1,6 +1,7 @@
 //! Leases and evictions over the links: a node asks whoever leads whether it may speak; whoever leads grants
 //! it, and evicts the nodes that fell silent.
 
+use crate::round_trip::RoundTrips;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -35,8 +36,7 @@ struct Watch {
     detector: Detector,
     leading: (Leader, u64),
     ask_at: Instant,
-    /// When a leader last made the lease longer.
-    granted_at: Option<Instant>,
+    round_trips: RoundTrips,
     /// Whether this node's wish to count again is under way.
     returning: bool,
     stalls: u64,
@@ -51,6 +51,10 @@ pub struct Standing {
     pub until: Option<Instant>,
     /// How often it stood still for so long that it had to be granted a fresh lease.
     pub stalls: u64,
+    /// The round trip to the leader, or from the leader to a majority, of the last seconds.
+    pub round_trip: Duration,
+    /// What `cluster.detect` should be, if it is too short for that round trip.
+    pub detect_needed: Option<Duration>,
     /// How the other nodes seem. Only a leader hears them all.
     pub lights: Vec<(NodeId, Liveness)>,
 }
@@ -71,7 +75,7 @@ impl LeaseService {
             detector: Detector::new(detect, now),
             leading: (Leader::Unknown, 0),
             ask_at: now,
-            granted_at: None,
+            round_trips: RoundTrips::new(detect),
             returning: false,
             stalls: 0,
             dead: BTreeMap::new(),
@@ -132,7 +136,8 @@ impl LeaseService {
         let others = self.replica.read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
         let others = others.into_iter().filter(|id| *id != self.node);
         let lights = others.map(|id| (id, watch.detector.light(id, now))).collect();
-        Standing { until, stalls: watch.stalls, lights }
+        let (round_trip, detect_needed) = (watch.round_trips.current(), watch.round_trips.detect_needed());
+        Standing { until, stalls: watch.stalls, round_trip, detect_needed, lights }
     }
 
     /// Something came from a node.
@@ -201,8 +206,10 @@ impl LeaseService {
     pub(crate) fn answered(self: &Arc<Self>, answer: Answer) {
         let mut watch = self.lock();
         let Some(holder) = watch.holder.as_mut() else { return };
-        if holder.answered(answer) {
-            watch.granted_at = Some(self.seams.clock.now());
+        holder.answered(answer);
+        let (Answer::Granted { ask, .. } | Answer::Unable { ask } | Answer::Evicted { ask }) = answer;
+        if watch.leading.0 != Leader::Me {
+            watch.round_trips.answered(ask.number, self.seams.clock.now());
         }
         let Answer::Evicted { ask } = answer else { return };
         let is_evicted = !self.replica.read(|state| state.is_alive(self.node, ask.incarnation));
@@ -233,9 +240,7 @@ impl LeaseService {
             watch.stalls += 1;
             watch.ask_at = now;
         }
-        // Only a leader with a majority grants. One grant that is missing is noticed long before an election is due.
-        self.raft
-            .set_led(watch.granted_at.is_some_and(|at| now.since(at) < self.times.ask + self.times.tick));
+        self.raft.tick_if_leading();
         if now < watch.ask_at {
             return;
         }
@@ -246,6 +251,17 @@ impl LeaseService {
             self.evict(&mut watch, &others, now);
         }
         let (leader, ask) = (watch.leading.0, watch.holder.as_mut().map(|holder| holder.ask(now)));
+        match (leader, ask) {
+            (Leader::Me, _) if !others.is_empty() => {
+                let acknowledged = self.raft.acknowledged(watch.leading.1, now);
+                // What was acknowledged last was sent up to one heartbeat before the next.
+                acknowledged.into_iter().for_each(|at| {
+                    watch.round_trips.measured(now.since(at).saturating_sub(self.times.ask), now)
+                });
+            }
+            (Leader::Other(_), Some(ask)) => watch.round_trips.asked(ask.number, now),
+            _ => {}
+        }
         drop(watch);
         match (leader, ask) {
             (Leader::Me, Some(ask)) => self.answered(self.asked(self.node, ask)),

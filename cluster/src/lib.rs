@@ -31,6 +31,7 @@ mod raft;
 mod registration;
 mod removal;
 mod replica;
+mod round_trip;
 mod rounds;
 mod sections;
 pub mod shard;
@@ -51,7 +52,8 @@ pub use health::{Down, Turn, Turned, Watched};
 pub use lease_service::Standing;
 pub use marks::Mark;
 pub use projection::{
-    CdrFilter, CdrSearch, Projection, ProjectionError, Retention, Unwritten, is_same_number, to_json,
+    CdrFilter, CdrSearch, Projection, ProjectionError, Retention, Unwritten, is_same_number, is_withheld,
+    to_json,
 };
 pub use proposer::{Backlog, Pace, Proposer, Urgency};
 pub use raft::{

@@ -123,6 +123,22 @@ impl Cluster {
         self.order_access(AccessOrder::Note(deeds)).await
     }
 
+    /// Ends the registration of an account. `None`: this node has stopped.
+    pub async fn unbind(&self, trunk: trunk::Name, account: u8) -> Option<()> {
+        self.proposer().ask(Command::Unbind(trunk, account)).await.map(drop)
+    }
+
+    /// Tells the others whether this node is out of disk, files or memory, unless they know.
+    pub fn set_exhausted(&self, exhausted: bool) {
+        let is_news = |state: &crate::State| {
+            state.records_moves() && state.node(self.node()).is_some_and(|it| it.exhausted != exhausted)
+        };
+
+        if self.read(is_news) && self.may_speak() && self.proposer().backlog().commands < BACKLOG_MAX {
+            self.proposer().tell(Command::Exhausted(exhausted), crate::proposer::Urgency::Urgent);
+        }
+    }
+
     async fn order_access(&self, order: AccessOrder) -> Option<Result<(), Refused>> {
         match self.proposer().ask(Command::Access(Box::new(order))).await? {
             Outcome::Refused(why) => Some(Err(why)),
@@ -177,3 +193,6 @@ impl Cluster {
         Arc::unwrap_or_clone(resources).apply(set)
     }
 }
+
+/// A node repeats that it is exhausted only while fewer commands than these wait.
+const BACKLOG_MAX: usize = 256;

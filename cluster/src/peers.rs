@@ -27,7 +27,7 @@ impl Peers {
 
     /// Another leads, or the members are others.
     pub(crate) fn follow(&self) {
-        self.raft.set_led(false);
+        self.raft.tick_if_leading();
         self.tell();
     }
 

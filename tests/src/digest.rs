@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use auth::{Ha1, Offered};
+use auth::Offered;
 
 use crate::wait;
 
@@ -96,9 +96,15 @@ impl Device {
             stale: false,
         };
         let (username, uri) = (&self.username, format!("sip:{REALM}"));
-        let ha1 = Ha1::new(username, realm, &self.password);
-        let said =
-            auth::respond(username, &ha1, &offered, method.as_bytes(), uri.as_bytes(), count, b"c0ffee");
+        let said = auth::respond(
+            username,
+            &self.password,
+            &offered,
+            method.as_bytes(),
+            uri.as_bytes(),
+            count,
+            b"c0ffee",
+        );
         let response = said.expect("MD5 is offered").response;
         format!(
             "{says}: Digest username=\"{username}\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"{uri}\", \

@@ -18,6 +18,8 @@ pub struct CdrFilter {
     pub tenant: Option<String>,
     /// Those of calls from or to this number, however it is written.
     pub number: Option<String>,
+    /// Whether a number that its caller withholds is not found.
+    pub hides_withheld: bool,
     /// Those with a final status from the first to the second.
     pub status: Option<(u16, u16)>,
     /// Those whose id, or Call-ID on either leg, is this.
@@ -46,6 +48,8 @@ pub(super) struct Facts<'a> {
     trunk: Option<Text<'a>>,
     #[serde(borrow)]
     from: Cow<'a, str>,
+    #[serde(borrow, default)]
+    direction: Cow<'a, str>,
     #[serde(borrow)]
     to: Cow<'a, str>,
     #[serde(borrow, default)]
@@ -89,6 +93,10 @@ impl<'a> Facts<'a> {
         [&*self.from, &*self.to].into_iter().chain(others.map(|text| &*text.0))
     }
 
+    fn is_withheld(&self) -> bool {
+        is_withheld(&self.direction, &self.from, self.presented_caller_id.as_ref().map_or("", |it| &it.0))
+    }
+
     fn ids(&self) -> impl Iterator<Item = &str> {
         [&*self.id, &*self.call_id_a].into_iter().chain(self.call_id_b.iter().map(|text| &*text.0))
     }
@@ -112,6 +120,7 @@ pub(super) struct Wanted {
     trunk: Option<String>,
     tenant: Option<String>,
     number: Option<String>,
+    hides_withheld: bool,
     status: Option<(u16, u16)>,
     call_id: Option<String>,
     id: Option<String>,
@@ -119,15 +128,15 @@ pub(super) struct Wanted {
 
 impl Wanted {
     pub(super) fn new(filter: &CdrFilter) -> Wanted {
-        let CdrFilter { trunk, tenant, status, call_id, id, .. } = filter.clone();
+        let CdrFilter { hides_withheld, trunk, tenant, status, call_id, id, .. } = filter.clone();
         let [since, until] = [filter.since, filter.until].map(|time| Some(time?.to_rfc3339()));
         let number = filter.number.as_deref().map(|number| spelled(number).into_owned());
-        Wanted { since, until, trunk, tenant, number, status, call_id, id }
+        Wanted { since, until, trunk, tenant, number, hides_withheld, status, call_id, id }
     }
 
     /// Whether every line is wanted.
     pub(super) fn is_all(&self) -> bool {
-        let Wanted { since, until, trunk, tenant, number, status, call_id, id } = self;
+        let Wanted { since, until, trunk, tenant, number, status, call_id, id, .. } = self;
         [since, until, trunk, tenant, number, call_id, id].into_iter().all(Option::is_none)
             && status.is_none()
     }
@@ -149,10 +158,10 @@ impl Wanted {
             && is(&self.tenant, &facts.tenant)
             && self.id.as_ref().is_none_or(|id| facts.id == *id)
             && self.call_id.as_ref().is_none_or(|id| facts.ids().any(|found| found == id))
-            && self
-                .number
-                .as_ref()
-                .is_none_or(|number| facts.numbers().any(|it| is_same(&spelled(it), number)))
+            && self.number.as_ref().is_none_or(|number| match self.hides_withheld && facts.is_withheld() {
+                true => is_same(&spelled(&facts.to), number),
+                false => facts.numbers().any(|it| is_same(&spelled(it), number)),
+            })
     }
 
     /// What an index can look up, the rarest first.
@@ -192,6 +201,12 @@ fn spelled(text: &str) -> Cow<'_, str> {
     let digits: String = text.chars().filter(char::is_ascii_digit).collect();
     let significant = digits.trim_start_matches('0');
     Cow::Owned(if significant.is_empty() { digits } else { significant.to_owned() })
+}
+
+/// Whether the caller of a record with these fields withholds its number from the record's tenant. Older records say so
+/// by `from` alone.
+pub fn is_withheld(direction: &str, from: &str, presented: &str) -> bool {
+    direction != "out" && [from, presented].iter().any(|it| it.eq_ignore_ascii_case(call::Facts::WITHHELD))
 }
 
 /// Whether two texts name one number, each in any usual spelling.

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use call::Cdr;
 use env::{Disk, DiskOp, Lane};
-pub use filter::{CdrFilter, is_same_number};
+pub use filter::{CdrFilter, is_same_number, is_withheld};
 use gaps::Gaps;
 pub(crate) use gaps::{Lines, Span};
 use growing::Growing;

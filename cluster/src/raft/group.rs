@@ -78,9 +78,7 @@ impl Group {
     pub(crate) async fn start_quiet(mut begin: Beginning) -> Result<Group, Stopped> {
         let config = Config {
             enable_tick: false,
-            // How long a vote is waited for, and how long a leader takes entries after a majority has last answered it.
-            election_timeout_min: begin.detect.as_millis() as u64 * 4,
-            election_timeout_max: QUIET_LEAD_MS,
+
             // An older copy of a disk is known by its main log alone. One that passes is given again what it has forgotten.
             allow_log_reversion: Some(!planted("shard-log-not-given-again")),
             ..super::config(begin.detect)
@@ -303,6 +301,3 @@ impl Group {
         metrics.running_state.as_ref().err().map(Stopped::new)
     }
 }
-
-/// A hundred years. Nothing is read on a leader's word alone, so no safety rests on it.
-const QUIET_LEAD_MS: u64 = 100 * 365 * 86_400_000;

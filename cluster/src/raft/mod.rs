@@ -3,6 +3,8 @@
 //! `enable_leader_restore` is off: a restarted leader that skips its election may have lost entries that it
 //! had sent before its own write, and would write others at their indexes.
 
+mod election;
+mod election_timer;
 mod exchange;
 mod followers;
 mod frame;
@@ -109,6 +111,7 @@ pub(crate) struct Raft {
     replica: Arc<Replica>,
     newcomer: Arc<Newcomer>,
     witness: Arc<Witness>,
+    election: Arc<election::Election>,
 }
 
 /// Who leads.
@@ -164,11 +167,19 @@ impl Raft {
         let newcomer = newcomer.map_err(|error| RaftError::Stopped(Stopped::new(&error)))?;
         begin.detect = if linked { begin.detect } else { ALONE };
         let may_forget = !is_empty && linked;
-        let config = Config { enable_elect: !may_forget, ..config(begin.detect) };
+        let (config, detect) = (config(begin.detect), begin.detect);
+        let timer_chance =
+            ::machine::Rng::seeded(std::array::from_fn(|at| first_ticket.rotate_left(at as u32 * 8) as u8));
         let group = Group::start(begin, config, first_ticket).await.map_err(RaftError::Stopped)?;
         let (newcomer, witness) = (Arc::new(newcomer), Arc::new(Witness::new(may_forget)));
-        let raft = Raft { group, node, replica, newcomer, witness };
+        let election = Arc::new(election::Election::new(detect, group.exchange.now()));
+        let raft = Raft { group, node, replica, newcomer, witness, election };
         raft.stand(linked).await.map_err(RaftError::Stopped)?;
+        if linked {
+            let (group, elections) = (raft.group.clone(), election::run(raft.clone(), timer_chance));
+            let task = async move { group.scope(group.clone().vital("elections", elections)).await };
+            raft.group.ambient.spawn("elections", Box::pin(task));
+        }
         Ok(raft)
     }
 
@@ -236,11 +247,9 @@ impl Raft {
         configs.iter().map(of_majority).min().flatten()
     }
 
-    /// Says whether a leader is known to be well. Its followers need no ticks meanwhile, which would wake them five times for
-    /// each heartbeat only to find that no election is due.
-    pub(crate) fn set_led(&self, is_led: bool) {
-        let follows = matches!(self.group.leader().0, Leader::Other(_));
-        self.group.raft.runtime_config().tick(!(follows && (is_led || planted("followers-sleep-on"))));
+    /// Gives openraft its ticks while this node may have heartbeats to send. A follower needs none.
+    pub(crate) fn tick_if_leading(&self) {
+        self.group.raft.runtime_config().tick(!matches!(self.group.leader().0, Leader::Other(_)));
     }
 
     /// Whether this node has a vote, as far as its own log goes.
@@ -275,7 +284,7 @@ impl Raft {
             Request::Inquire(inquiry) => repair::tell(&self, from, inquiry).await,
             _ if !self.takes(from, &request).await => None,
             Request::Change(change) => Some(Answer::Changed(self.change(change).await)),
-            request => self.group.answer(from, request).await,
+            request => election::answer(self, from, request).await,
         }
     }
 
@@ -319,11 +328,11 @@ fn config(detect: Duration) -> Config {
     Config {
         cluster_name: "banyan".to_owned(),
         heartbeat_interval: permille(80),
-        // A follower waits for the greater of these and then, in addition, for something between both: with the
-        // default it stands for election after 130 to 160 ms of silence, before the leases that it was granted
-        // have run out.
-        election_timeout_min: permille(100),
-        election_timeout_max: permille(160),
+        // openraft starts no election: see `election_timer`. These are how long a vote is waited for, and how long a leader takes
+        // entries after a majority has last answered it.
+        enable_elect: false,
+        election_timeout_min: permille(1000) * u64::from(election::VOTE_PATIENCE),
+        election_timeout_max: LEAD_MS,
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(planted("leader-restored")),
         max_payload_entries: PAYLOAD_ENTRIES_MAX,
@@ -339,6 +348,8 @@ pub(crate) struct Place(Option<(machine::Label, machine::SnapshotFile)>);
 
 /// Those who are left elect one of them by themselves.
 const HAND_OVER_WITHIN: Duration = Duration::from_millis(500);
+/// A hundred years. Nothing is read on a leader's word alone, so no safety rests on it.
+const LEAD_MS: u64 = 100 * 365 * 86_400_000;
 const ELECTION_MAX: Duration = Duration::from_secs(30);
 /// Without links there is nobody to detect: Raft's clock may tick slowly.
 const ALONE: Duration = Duration::from_secs(7);

@@ -87,7 +87,7 @@ impl Client {
 }
 
 /// What a planted bug makes of a candidate's question: no log is longer than its own.
-fn overstate(mut request: Request) -> Request {
+pub(super) fn overstate(mut request: Request) -> Request {
     if let Request::Vote(asked) | Request::PreVote(asked) = &mut request {
         let (term, node) = (asked.vote.leader_id.term, asked.vote.leader_id.node_id);
         asked.last_log_id = Some(from_position(Position { term, node, index: u64::MAX / 2 }));

@@ -123,7 +123,7 @@ pub(super) async fn look_back(raft: &Raft) -> Result<(), Stopped> {
         raft.group.exchange.sleep_until(raft.group.exchange.now() + AGAIN).await;
     }
     raft.witness.has_asked.store(true, Ordering::Relaxed);
-    raft.group.raft.runtime_config().elect(true);
+
     Ok(())
 }
 

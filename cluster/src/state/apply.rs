@@ -86,6 +86,11 @@ impl State {
                 Ledger { state: self, deltas }.apply(batch, command);
                 Outcome::Done
             }
+            Command::Exhausted(is) => outcome(self.set_exhausted(batch.node, *is)),
+            Command::Unbind(trunk, account) => {
+                self.unbind(trunk, *account);
+                Outcome::Done
+            }
             Command::Orders(_) => Outcome::Refused(Refused::Stale),
         }
     }
@@ -163,7 +168,9 @@ impl State {
         deltas: &mut Vec<Delta>,
     ) -> Result<Vec<trunk::Applied>, trunk::ApplyError> {
         let before = self.resources.version;
+        let changed = self.with_new_passwords(set);
         let applied = Arc::make_mut(&mut self.resources).apply(set.to_vec())?;
+        changed.iter().for_each(|(trunk, account)| self.unbind(trunk, *account));
         self.resources_changed(before, &set, deltas);
         Ok(applied)
     }

@@ -215,13 +215,16 @@ impl Balances {
 
     /// From now on the call costs something.
     pub(super) fn answered(&mut self, call: CallId, at: ClusterTime) {
-        for id in [call, call.forwarded()] {
-            if let Some(reserve) = self.reserves.get_mut(&id) {
-                self.digest = self.digest.wrapping_sub(of_reserve(id, reserve));
-                reserve.answered = Some(at);
-                self.digest = self.digest.wrapping_add(of_reserve(id, reserve));
-            }
+        if let Some(reserve) = self.reserves.get_mut(&call) {
+            self.digest = self.digest.wrapping_sub(of_reserve(call, reserve));
+            reserve.answered = Some(at);
+            self.digest = self.digest.wrapping_add(of_reserve(call, reserve));
         }
+    }
+
+    /// What is set aside for a leg that was not answered is free again.
+    pub(super) fn release(&mut self, call: CallId) {
+        self.give_back(call);
     }
 
     /// Sets money aside for a minute from now on, or for as much of it as there is money for.

@@ -8,7 +8,7 @@ use call::NodeId;
 use machine::ClusterTime;
 use machine::museum::planted;
 use serde::{Deserialize, Serialize};
-use trunk::{Name, Resources, SipTarget};
+use trunk::{Name, Resource, Resources, SipTarget};
 
 use super::State;
 use super::digest::Mixer;
@@ -182,6 +182,27 @@ impl State {
             self.leave_health(&known.place);
         }
         Registered::Bound(self.bindings.get(&register.trunk, register.account).cloned())
+    }
+
+    /// Ends the registration of an account.
+    pub(super) fn unbind(&mut self, trunk: &Name, account: u8) {
+        if let Some(known) = self.bindings.get(trunk, account).cloned() {
+            self.bindings.remove(&(trunk.clone(), account));
+            self.leave_health(&known.place);
+        }
+    }
+
+    /// The accounts to which these resources give another password.
+    pub(super) fn with_new_passwords(&self, set: &[Resource]) -> Vec<AccountKey> {
+        let mut changed = Vec::new();
+        for resource in set.iter().filter(|_| self.records_moves()) {
+            let Resource::Trunk(new) = resource else { continue };
+            let Some(old) = self.resources.trunks.get(&new.name) else { continue };
+            let accounts = old.accounts.iter().zip(&new.accounts).zip(1u8..);
+            let differing = accounts.filter(|((old, new), _)| old.password != new.password);
+            changed.extend(differing.map(|(_, account)| (new.name.clone(), account)));
+        }
+        changed
     }
 
     /// Makes a use of a nonce; false if it was made before.

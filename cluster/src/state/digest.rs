@@ -110,6 +110,7 @@ pub(super) fn of_node(id: NodeId, node: &Node) -> u64 {
     [id.0, u64::from(node.incarnation.0), node.nonce, node.since.0].into_iter().for_each(|n| mixer.number(n));
     mixer.number(
         u64::from(node.supports) << 8
+            | u64::from(node.exhausted) << 5
             | u64::from(node.alive) << 4
             | node.drained.map_or(0, |it| it as u64 + 1),
     );

@@ -194,6 +194,8 @@ pub(crate) fn may_admit(state: &State, shard: ShardId, admit: &Admit, tokens: &B
     !admit.emergency
         && tokens.keys().filter_map(|it| loans.get(it)).all(|loan| loan.recalled_at.is_none())
         && target.redirected.is_none()
+// An outline does not say that its caller is withheld.
+&& !admit.facts.is_withheld()
         && state.known(&admit.key).is_none()
         && admit.proof.is_none_or(|it| borrower(state, &it) == Some(shard))
         && billed(state, admit).is_none_or(is_paid)

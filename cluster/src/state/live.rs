@@ -121,6 +121,11 @@ impl<'a> LiveCall<'a> {
         }
     }
 
+    /// Whether the caller's number is not shown to the tenant that is called.
+    pub fn is_withheld(self) -> bool {
+        matches!(self, LiveCall::Whole(it) if it.admit.facts.is_withheld())
+    }
+
     /// When its INVITE came.
     pub fn started_at(self) -> WallTime {
         match self {

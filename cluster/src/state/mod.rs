@@ -57,7 +57,7 @@ pub use snapshot::SnapshotError;
 
 /// The newest meaning of commands that this program knows: what [`State::apply_version`] may become. A change
 /// of what a command does branches on the state's version and raises this one.
-pub const APPLY_VERSION: u32 = 13;
+pub const APPLY_VERSION: u32 = 14;
 
 /// The first version in which a refused INVITE leaves room for another of the same Call-ID and CSeq, and an attempt that no
 /// other follows has its own end.
@@ -77,6 +77,10 @@ const TAGS_SINCE: u32 = 6;
 
 /// The first version with routes and with tariffs of gateways.
 const ROUTES_SINCE: u32 = 8;
+
+/// The first version in which every forwarded leg has a payer, peers' moves and nodes' shortages are recorded, and
+/// registrations can be ended.
+const FORWARDS_SINCE: u32 = 14;
 
 /// The first version with `Change::Mark`.
 const SECURES_SINCE: u32 = 3;
@@ -353,6 +357,21 @@ impl State {
     /// Whether this version of commands can record the tag of whoever answers.
     pub fn keeps_tags(&self) -> bool {
         self.apply_version >= TAGS_SINCE
+    }
+
+    /// The term of the last entry that was applied.
+    pub fn term(&self) -> u64 {
+        self.term
+    }
+
+    /// Whether every leg that a trunk forwards is billed to it.
+    pub fn bills_forwards(&self) -> bool {
+        self.apply_version >= FORWARDS_SINCE
+    }
+
+    /// Whether `Change::Moved`, `Change::Latched`, `Command::Exhausted` and `Command::Unbind` can be proposed.
+    pub fn records_moves(&self) -> bool {
+        self.apply_version >= FORWARDS_SINCE
     }
 
     /// Whether every node can read these resources.

@@ -46,6 +46,9 @@ pub struct Node {
     /// Its zone and its weight. A snapshot has them in a section of their own.
     #[serde(skip)]
     pub seat: Seat,
+    /// Whether it is out of disk, files or memory, and takes no calls. A snapshot has this in a section of its own.
+    #[serde(skip)]
+    pub exhausted: bool,
 }
 
 impl State {
@@ -94,6 +97,7 @@ impl State {
         self.incarnations.insert(incarnation, id);
         let before = self.nodes.get(&id);
         let node = Node {
+            exhausted: false,
             name: boot.name.clone(),
             incarnation,
             nonce: boot.nonce,
@@ -158,6 +162,13 @@ impl State {
     pub(super) fn seat(&mut self, id: NodeId, seat: Seat) -> Result<(), Refused> {
         let node = self.nodes.get(&id).cloned().ok_or(Refused::UnknownNode(id))?;
         self.set_node(id, Some(Node { seat, ..node }));
+        Ok(())
+    }
+
+    /// A node says whether it is out of disk, files or memory.
+    pub(super) fn set_exhausted(&mut self, id: NodeId, exhausted: bool) -> Result<(), Refused> {
+        let node = self.nodes.get(&id).cloned().ok_or(Refused::UnknownNode(id))?;
+        self.set_node(id, Some(Node { exhausted, ..node }));
         Ok(())
     }
 

@@ -135,7 +135,7 @@ impl State {
 
     fn should_yield(&self, holder: NodeId, state: &Node, id: HomeId, now: ClusterTime) -> bool {
         let Some(taker) = self.taker(id, Place::Yielded) else { return false };
-        if state.drained.is_some() || !self.can_hold(holder, id) {
+        if state.drained.is_some() || state.exhausted || !self.can_hold(holder, id) {
             return !planted("drained-keeps-its-homes");
         }
         let Some(to) = self.nodes.get(&taker) else { return false };
@@ -155,11 +155,18 @@ impl State {
             let other = home.holder != Some(**node);
             state.alive && other && self.can_hold(**node, id)
         });
-        let able = able.filter(|(_, state)| place == Place::Orphan || state.drained.is_none());
+        let able =
+            able.filter(|(_, state)| place == Place::Orphan || (state.drained.is_none() && !state.exhausted));
         let shares = Shares::beside(self, id);
         let best = able.min_by_key(|(node, state)| {
             let score = score(b'h', home.name.as_bytes(), **node);
-            (state.drained.is_some(), shares.rank(**node, state), std::cmp::Reverse(score), **node)
+            (
+                state.drained.is_some(),
+                state.exhausted,
+                shares.rank(**node, state),
+                std::cmp::Reverse(score),
+                **node,
+            )
         });
         best.map(|(node, _)| *node)
     }

@@ -81,6 +81,8 @@ enum Section {
     Shards(Box<Shards>),
     /// A call that a shard has.
     Outline(Arc<Outline>),
+    /// A node, which stands before it, that is out of something. Since version 14.
+    Exhausted(NodeId),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -110,7 +112,10 @@ impl State {
         let routes: Vec<_> = self.resources.routes.values().cloned().collect();
         let routes = Some(routes).filter(|routes| !routes.is_empty());
         let seated = self.nodes.iter().filter(|(_, node)| node.seat != Seat::default());
-        let seats: Vec<_> = seated.map(|(id, node)| Section::Seat(*id, node.seat.clone())).collect();
+        let exhausted =
+            self.nodes.iter().filter(|(_, node)| node.exhausted).map(|(id, _)| Section::Exhausted(*id));
+        let seats: Vec<_> =
+            seated.map(|(id, node)| Section::Seat(*id, node.seat.clone())).chain(exhausted).collect();
         let head = Head {
             label,
             time: self.time,
@@ -193,6 +198,7 @@ impl State {
                 }
                 Section::Routes(all) => Arc::make_mut(&mut state.resources).set_routes(all),
                 Section::Seat(node, seat) => state.seat(node, seat).map_err(|_| damaged)?,
+                Section::Exhausted(node) => state.set_exhausted(node, true).map_err(|_| damaged)?,
                 Section::Shards(shards) => state.shards = *shards,
                 Section::Outline(outline) => state.take_outline(outline).ok_or(damaged)?,
                 Section::End => return label.take().map(ControlFlow::Break).ok_or(damaged),

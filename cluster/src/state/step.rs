@@ -7,7 +7,7 @@ use call::{
     NodeId, Phase, Refuse,
 };
 use machine::museum::planted;
-use trunk::{Direction, Name, Rated, Scope, Side, Slot};
+use trunk::{Direction, Forwarded, Name, Rated, Scope, Side, Slot, Target};
 
 use super::escrow::{Escrow, borrower};
 use super::ledger::Ledger;
@@ -44,7 +44,11 @@ impl Step<'_> {
             CallCommand::Admit(admit) if !admit.emergency && self.state.known(&admit.key).is_none() => {
                 let waits = admit.proof.is_some_and(|proof| self.escrow().free_nonce(&proof));
                 let Ok(target) = self.decide(admit, Loans::AreBack) else { return waits };
-                let tokens = tokens_for(&call::slots_for(&admit.plan, target), admit.plan.windows.iter());
+                let chosen = admit.plan.targets.get(usize::from(target));
+                let forwarders = forwarders(admit, target);
+                let slots = call::slots_for(&admit.plan, target);
+                let tokens = tokens_for(&slots, admit.plan.windows.iter().chain(&forwarders));
+                let waits = waits | chosen.is_some_and(|it| self.recalls_money_for(it));
                 let call = Rated { direction: admit.plan.direction, to: &admit.facts.to, lasted_ms: None };
                 let is_short =
                     admit.billed_on().is_some_and(|(trunk, _)| self.escrow().free_money(trunk, call));
@@ -63,11 +67,13 @@ impl Step<'_> {
         let (target, wanted) = (admit.plan.targets.get(usize::from(at))?, call::slots_for(&admit.plan, at));
         let tokens =
             tokens_for(wanted.iter().filter(|it| !record.slots.contains(it)), record.uncounted(target));
-        let is_short = target.redirected.as_ref().and_then(|it| it.forwarded.as_ref()).is_some_and(|by| {
-            let call = Rated { direction: Direction::Forward, to: &by.called, lasted_ms: None };
-            self.escrow().free_money(&by.trunk, call)
-        });
+        let is_short = self.recalls_money_for(target);
         Some(self.escrow().make_room(&tokens) || is_short)
+    }
+
+    /// Recalls the money of the trunk that pays for a leg to this target, if it is short.
+    fn recalls_money_for(&mut self, target: &Target) -> bool {
+        target.forwarded().is_some_and(|by| self.escrow().free_money(&by.trunk, rated(by)))
     }
 
     fn escrow(&mut self) -> Escrow<'_> {
@@ -111,8 +117,10 @@ impl Step<'_> {
             }
             return call::Outcome::Replayed;
         }
-        let decided =
-            self.decide(admit, Loans::Count).and_then(|target| self.set_aside(admit).map(|()| target));
+        let decided = self.decide(admit, Loans::Count).and_then(|target| {
+            self.set_aside(admit)?;
+            self.first_paid(admit, target, None)
+        });
         let target = match decided {
             Ok(target) => target,
             Err(limited) => {
@@ -125,6 +133,7 @@ impl Step<'_> {
         };
         if !admit.emergency {
             self.state.count(&admit.plan.windows);
+            self.state.count(&forwarders(admit, target));
         }
         self.state.invites.decide(&admit.key, self.call, None);
         let at = self.state.time;
@@ -166,20 +175,38 @@ impl Step<'_> {
         self.state.balances.reserve(self.call, trunk, call, None, &self.state.resources)
     }
 
-    /// The same for the call that a trunk makes of this one where it forwards it to this target.
+    /// The first target from `free` on whose payer has money, which is set aside; `free` has room under all limits.
+    fn first_paid(
+        &mut self,
+        admit: &Admit,
+        mut free: u16,
+        record: Option<&CallRecord>,
+    ) -> Result<u16, Limited> {
+        loop {
+            let Err(unpaid) = self.set_aside_for_forwarding(admit, free, record) else { return Ok(free) };
+            match self.first_free(admit, free.saturating_add(1), record, Loans::Count) {
+                Ok(next) if next > free && self.state.bills_forwards() => free = next,
+                _ => return Err(unpaid),
+            }
+        }
+    }
+
+    /// Money for the first minute of a leg that a trunk forwards the call on, in place of that for the leg before.
     fn set_aside_for_forwarding(
         &mut self,
-        record: &CallRecord,
         admit: &Admit,
         target: u16,
+        record: Option<&CallRecord>,
     ) -> Result<(), Limited> {
+        let (id, is_per_leg) = (self.call.forwarded(), self.state.bills_forwards());
+        if is_per_leg {
+            self.state.balances.release(id);
+        }
         let target = admit.plan.targets.get(usize::from(target)).filter(|_| !admit.emergency);
-        let redirected = target.and_then(|target| target.redirected.as_ref());
-        let Some(forwarded) = redirected.and_then(|it| it.forwarded.as_ref()) else { return Ok(()) };
-        let answered = matches!(record.phase, Phase::Answered { .. }).then_some(record.moments.answered);
-        let call = Rated { direction: Direction::Forward, to: &forwarded.called, lasted_ms: None };
-        let (id, trunk) = (self.call.forwarded(), &forwarded.trunk);
-        self.state.balances.reserve(id, trunk, call, answered, &self.state.resources)
+        let Some(by) = target.and_then(Target::forwarded) else { return Ok(()) };
+        let in_flow = record.filter(|it| !is_per_leg && matches!(it.phase, Phase::Answered { .. }));
+        let answered = in_flow.map(|it| it.moments.answered);
+        self.state.balances.reserve(id, &by.trunk, rated(by), answered, &self.state.resources)
     }
 
     /// The window of a trunk that has no room for another call.
@@ -216,7 +243,10 @@ impl Step<'_> {
                 .first_full(&self.state.resources, &wanted, held, |scope| self.lent(scope, loans));
             let full = full.map(|(slot, limit)| slot_limited(slot, limit));
             // A call that a trunk forwards counts in its windows, too.
-            let forwards = || record?.uncounted(target).find_map(|name| self.window_full(name, loans));
+            let attempts = record.map_or(&[][..], |record| &record.attempts);
+            let forwards = || {
+                call::uncounted(&admit.plan, attempts, target).find_map(|name| self.window_full(name, loans))
+            };
             match full.or_else(forwards) {
                 _ if admit.emergency && !planted("help-is-limited") => return Ok(at),
                 None => return Ok(at),
@@ -263,11 +293,23 @@ impl Step<'_> {
             }
             _ => {
                 self.update(change, None);
-                if let (Change::Confirm(_), Some(record)) = (change, self.state.calls.get(&self.call)) {
-                    self.state.balances.answered(self.call, record.moments.answered);
+                if matches!(change, Change::Confirm(_)) {
+                    self.start_charging();
                 }
                 call::Outcome::Done
             }
+        }
+    }
+
+    /// The call is answered. A forwarded leg costs from its own answer on, which may come long after that of a flow.
+    fn start_charging(&mut self) {
+        let Some(record) = self.state.calls.get(&self.call) else { return };
+        let (answered, in_flow, leg) = (record.moments.answered, record.is_in_flow(), self.call.forwarded());
+        self.state.balances.answered(self.call, answered);
+        match (self.state.bills_forwards(), in_flow) {
+            (false, _) => self.state.balances.answered(leg, answered),
+            (true, false) => self.state.balances.answered(leg, self.state.time),
+            (true, true) => self.state.balances.release(leg),
         }
     }
 
@@ -277,8 +319,7 @@ impl Step<'_> {
         }
         let admit = attempt.admit(&record.admit);
         let free = self.first_free(&admit, attempt.from_target, Some(record), Loans::Count);
-        let paid =
-            free.and_then(|target| self.set_aside_for_forwarding(record, &admit, target).map(|()| target));
+        let paid = free.and_then(|target| self.first_paid(&admit, target, Some(record)));
         let target = match paid {
             Ok(target) => target,
             Err(limited) => {
@@ -329,7 +370,7 @@ impl Step<'_> {
             let redirected = it.redirected.as_deref();
             self.state.resources.handed_back(&plan.called, &it.party, redirected, caller)
         });
-        if let Some(own) = own {
+        if let Some(own) = own.filter(|_| !cdr.facts.is_withheld()) {
             cdr.facts.presented = Some(own.number);
         }
         self.state.calls.remove(&self.call);
@@ -347,7 +388,7 @@ impl Step<'_> {
         if planted("cdr-twice") && record.attempts.len() > 1 {
             self.state.keep_cdr(Arc::new(cdr.clone()), self.deltas);
         }
-        let forwarding = Cdr::forwarding(record, &cdr);
+        let forwarding = Cdr::forwarding(record, &cdr, self.state.bills_forwards());
         if !planted("cdr-missing-of-cancelled") || end.status != 487 {
             self.state.keep_cdr(Arc::new(cdr), self.deltas);
         }
@@ -370,6 +411,16 @@ impl Step<'_> {
             );
         }
     }
+}
+
+/// The trunks whose windows count a call that is admitted to this target, beside those of its plan.
+fn forwarders(admit: &Admit, target: u16) -> Vec<Name> {
+    let target = admit.plan.targets.get(usize::from(target));
+    target.into_iter().flat_map(|it| call::uncounted(&admit.plan, &[], it)).cloned().collect()
+}
+
+fn rated(by: &Forwarded) -> Rated<'_> {
+    Rated { direction: Direction::Forward, to: &by.called, lasted_ms: None }
 }
 
 fn slot_limited(slot: &Slot, limit: u32) -> Limited {

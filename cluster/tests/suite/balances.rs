@@ -363,3 +363,40 @@ proptest! {
         prop_assert_eq!(house.balance().reserved, Money(0));
     }
 }
+
+#[test]
+fn a_forwarded_leg_is_paid_by_its_trunk_or_passed_over() {
+    let mut house = House::new(1, Some("0"), tariff([60, 60], "0.06", "0"));
+    assert_eq!(house.say(Command::RaiseVersion(14)), Outcome::Done);
+    let forward = |house: &mut House, targets: &[&str]| {
+        house.calls += 1;
+        let mut admit = admit(house.calls, "outsider", targets);
+        let payer = trunk::Forwarded {
+            trunk: name("t"),
+            tenant: Some(name("house")),
+            called: NUMBER.into(),
+            windows: vec![name("t")],
+        };
+        let by = trunk::Redirected {
+            server: String::new(),
+            rule: "t".into(),
+            hops: 0,
+            headers: Vec::new(),
+            forwarded: Some(payer),
+        };
+        (admit.plan.targets[0].redirected, admit.started_at) = (Some(Box::new(by)), house.wall());
+        let (call, (home, _, epoch)) = (CallId::new(Incarnation(1), house.calls), house.crew.home("n1"));
+        let command = CallCommand::Admit(admit.into());
+        (call, house.say(Command::Call { call, home, epoch: Epoch(epoch), command }))
+    };
+    assert_eq!(forward(&mut house, &["g"]).1, Outcome::Call(refused(LimitedBy::Credit, "house")));
+    assert_eq!(forward(&mut house, &["g", "g"]).1, Outcome::Call(Call::Target(1)));
+    house.pay("1", "0.10", "EUR");
+    let (call, outcome) = forward(&mut house, &["g"]);
+    assert_eq!((outcome, house.figures()), (Outcome::Call(Call::Target(0)), figures("0.1", "0.06")));
+    assert_eq!(house.crew.state.usage(&trunk::Scope::Trunk(name("t"))).day, 1);
+    house.answer(call);
+    house.pass(10_000);
+    house.hang_up(call);
+    assert_eq!((house.figures(), house.billed()), (figures("0.04", "0"), 60_000));
+}

@@ -695,3 +695,26 @@ fn the_copy_for_a_snapshot_touches_no_call_and_keeps_what_was() {
     assert_eq!((copy.calls().len(), crew.state.calls().len()), (1, 2));
     assert!(copy.is_consistent());
 }
+
+#[test]
+fn a_node_that_cannot_take_calls_gives_up_its_floating_homes_until_it_can() {
+    let mut crew = Crew::with_homes(3, &floats(6));
+    crew.yields();
+    assert_eq!(crew.say(1, Command::Exhausted(true)), Outcome::Done);
+    crew.yields();
+    assert_eq!(crew.shares(&[1, 2, 3]), [0, 3, 3]);
+    crew.say(1, Command::Exhausted(false));
+    crew.yields();
+    assert_eq!(crew.shares(&[1, 2, 3]), [2, 2, 2]);
+}
+
+#[test]
+fn a_node_that_cannot_take_calls_holds_homes_that_no_other_node_can() {
+    let mut crew = Crew::with_homes(2, &floats(2));
+    crew.yields();
+    crew.say(1, Command::Exhausted(true));
+    crew.yields();
+    crew.evict(2);
+    assert_eq!(crew.shares(&[1, 2]), [2, 0]);
+    assert_eq!(crew.yields(), 0);
+}

@@ -189,3 +189,20 @@ fn bindings_and_uses_survive_a_snapshot() {
     assert_eq!(registry.contact(), Some("sip:a"));
     assert!(!registry.state.is_unused(&proof));
 }
+
+#[test]
+fn a_new_password_or_an_order_ends_a_registration() {
+    let mut registry = Registry::new();
+    assert_eq!(registry.apply(T, Command::RaiseVersion(14)), Outcome::Done);
+    registry.register(T, "a", 1, put("sip:one@desk", 600));
+    let Resource::Trunk(mut changed) = trunk(&["one", "two"]) else { panic!("a trunk") };
+    for (account, left) in [(1, Some("sip:one@desk")), (0, None)] {
+        changed.accounts[account].password = Secret::given("new");
+        registry.apply(T, Command::PutResources(vec![Resource::Trunk(changed.clone())]));
+        assert_eq!(registry.contact(), left);
+    }
+    registry.register(T, "a", 2, put("sip:one@desk", 600));
+    assert!(registry.contact().is_some());
+    registry.apply(T, Command::Unbind(name("t"), 1));
+    assert_eq!(registry.contact(), None);
+}

@@ -2,6 +2,7 @@
 //! the client has taken the piece before. However many clients read, only some pieces are under way at once, so that the
 //! thread that sends them has time for others.
 
+use crate::tenant_view::TenantView;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,11 +55,12 @@ pub(crate) async fn list(
     let filter = of_caller(read(&query)?, &caller)?;
     let is_newest = filter.after.is_none() && filter.since.is_none();
     let search = node.cluster().search_cdrs(&filter);
+    let view = TenantView::of(&node, &caller);
     // What can't be read at all is an answer of its own.
     let Piece { search, lines, .. } =
-        turns.next_lines(search, BEGIN, Duration::ZERO).await.map_err(Problem::internal)?;
+        turns.next_lines(search, &view, BEGIN, Duration::ZERO).await.map_err(Problem::internal)?;
     let first = Some(lines.unwrap_or_else(|| BEGIN.into()));
-    let begin = Listing { turns, search, first, is_newest, is_over: false };
+    let begin = Listing { turns, search, view, first, is_newest, is_over: false };
     let body = Body::from_stream(futures::stream::try_unfold(begin, Listing::turn));
     let kind = HeaderValue::from_static("application/json");
     Ok(([(header::CONTENT_TYPE, kind)], body).into_response())
@@ -72,7 +74,7 @@ fn of_caller(filter: CdrFilter, caller: &Caller) -> Result<CdrFilter, Problem> {
             "this token is for the tenant {own} alone: leave `tenant` out"
         )));
     }
-    Ok(CdrFilter { tenant: Some(own.to_string()), ..filter })
+    Ok(CdrFilter { tenant: Some(own.to_string()), hides_withheld: true, ..filter })
 }
 
 /// GET /v1/cdrs/{id}.
@@ -84,7 +86,10 @@ pub(crate) async fn by_id(
 ) -> Result<Json<Value>, Problem> {
     let filter = CdrFilter { call_id: Some(id.clone()), limit: Some(1), ..CdrFilter::default() };
     let search = node.cluster().search_cdrs(&of_caller(filter, &caller)?);
-    let piece = turns.next_lines(search, "", Duration::ZERO).await.map_err(Problem::internal)?;
+    let piece = turns
+        .next_lines(search, &TenantView::of(&node, &caller), "", Duration::ZERO)
+        .await
+        .map_err(Problem::internal)?;
     let found = piece.lines.and_then(|line| serde_json::from_slice(&line).ok());
     found.map(Json).ok_or_else(|| Problem::not_found(format!("no call detail record has the id {id}")))
 }
@@ -93,6 +98,7 @@ pub(crate) async fn by_id(
 struct Listing {
     turns: Turns,
     search: CdrSearch,
+    view: Option<TenantView>,
     /// What was read before the answer began, until it is sent.
     first: Option<Vec<u8>>,
     is_newest: bool,
@@ -118,7 +124,7 @@ impl Listing {
         }
         // The turn ends as soon as the piece is on its way: a client that does not read keeps nobody from reading.
         let Piece { search, lines, _turn } =
-            self.turns.next_lines(self.search, ",", REST).await.inspect_err(|why| {
+            self.turns.next_lines(self.search, &self.view, ",", REST).await.inspect_err(|why| {
                 tracing::error!(%why, "a list of call detail records broke off");
             })?;
         self.is_over = lines.is_none();
@@ -134,6 +140,7 @@ impl Turns {
     async fn next_lines(
         &self,
         mut search: CdrSearch,
+        view: &Option<TenantView>,
         before: &'static str,
         rest: Duration,
     ) -> Result<Piece, String> {
@@ -141,8 +148,10 @@ impl Turns {
             // Whoever waits comes before the next step.
             let turn = self.0.clone().acquire_owned().await.map_err(|error| error.to_string())?;
             tokio::time::sleep(rest).await;
+            let view = view.clone();
             let step = move || {
-                let found = search.step().map(|lines| lines.map(|lines| with_commas(lines, before)));
+                let shown = |lines: Vec<u8>| view.as_ref().map(|view| view.records(&lines)).unwrap_or(lines);
+                let found = search.step().map(|lines| lines.map(|lines| with_commas(shown(lines), before)));
                 (search, found)
             };
             let (back, found): (_, Result<_, ProjectionError>) = tokio::task::spawn_blocking(step)

@@ -1,6 +1,7 @@
 //! What happens, as it happens: server-sent events (WHATWG HTML, §9.2). The last ones are kept, so that whoever lost the
 //! connection goes on where it ended. Who reads too slowly misses some, and is told so; nobody waits for them.
 
+use crate::tenant_view::TenantView;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -82,6 +83,8 @@ struct Event {
     /// Whose business it is, beside that of whoever runs the cluster.
     tenants: BTreeSet<Name>,
     data: String,
+    /// What they are shown, where that is less.
+    for_tenants: Option<String>,
 }
 
 /// The last events, and what is known, so that changes show.
@@ -116,7 +119,21 @@ impl Feed {
             self.kept.pop_front();
         }
         self.last += 1;
-        self.kept.push_back(Event { kind, tenants: tenants.into_iter().collect(), data });
+        self.kept.push_back(Event { kind, tenants: tenants.into_iter().collect(), data, for_tenants: None });
+    }
+
+    /// An event of a call, and what its tenant is shown of it.
+    fn push_call<T: Serialize>(
+        &mut self,
+        tenant: Option<&Name>,
+        data: &T,
+        for_tenant: impl FnOnce(&Name) -> T,
+    ) {
+        self.push("call", tenant.cloned(), data);
+        if let (Some(event), Some(tenant)) = (self.kept.back_mut(), tenant) {
+            event.for_tenants =
+                Some(serde_json::to_string(&for_tenant(tenant)).expect("texts and numbers have a JSON form"));
+        }
     }
 
     /// What follows an event, for whoever may see it; moves on to the last one that was looked at.
@@ -136,7 +153,7 @@ impl Feed {
                     "id: {}\nevent: {}\ndata: {}\n\n",
                     id(self.run, *seq),
                     event.kind,
-                    event.data
+                    tenant.and(event.for_tenants.as_ref()).unwrap_or(&event.data)
                 );
             }
             if text.len() > PIECE {
@@ -234,7 +251,9 @@ impl Events {
         let Some(feed) = &mut *feed else { return };
         let mut changed = |call: LiveCall<'_>| {
             if feed.turns(call.id(), live::state_of(call)) {
-                feed.push("call", call.tenant().cloned(), &live::call(node, call));
+                let for_tenant =
+                    |tenant: &Name| live::call(node, call, Some(&TenantView::new(node, tenant.clone())));
+                feed.push_call(call.tenant(), &live::call(node, call, None), for_tenant);
             }
         };
         match news {
@@ -244,7 +263,11 @@ impl Events {
             CallNews::Recorded(_, cdr) if cdr.linked.is_some() => {}
             CallNews::Recorded(seq, cdr) => {
                 feed.calls.remove(&cdr.id);
-                feed.push("call", cdr.tenant.clone(), &ended(seq, &cdr));
+                let from = if cdr.facts.is_withheld() { call::Facts::WITHHELD } else { &cdr.facts.from };
+                feed.push_call(cdr.tenant.as_ref(), &ended(seq, &cdr), |_| CallEnded {
+                    from: from.to_owned(),
+                    ..ended(seq, &cdr)
+                });
             }
         }
     }

@@ -1,5 +1,6 @@
 //! What is going on: calls and homes.
 
+use crate::tenant_view::TenantView;
 use std::net::IpAddr;
 
 use axum::Extension;
@@ -93,9 +94,11 @@ pub(crate) async fn calls(
         id.map_err(|_| Problem::bad(format!("after: `{}` is no id of a call", trunk::clipped(text))))
     });
     let after = after.transpose()?;
+    let view = TenantView::of(&node, &caller);
     let is_wanted = |call: &LiveCall<'_>| {
         let is_of = |trunk: &str| trunk_of(*call).is_some_and(|name| name.as_str() == trunk);
-        let has = |number: &str| call.numbers().iter().any(|it| cluster::is_same_number(it, number));
+        let has =
+            |number: &str| numbers(*call, view.as_ref()).iter().any(|it| cluster::is_same_number(it, number));
         caller.sees(call.tenant())
             && wanted.trunk.as_deref().is_none_or(is_of)
             && wanted.number.as_deref().is_none_or(has)
@@ -112,7 +115,7 @@ pub(crate) async fn calls(
     let is_more = page.len() > limit;
     page.truncate(limit);
     let next = page.last().filter(|_| is_more).map(|call| call.id().to_string());
-    let items = page.into_iter().map(|it| call(&node, it)).collect();
+    let items = page.into_iter().map(|it| call(&node, it, view.as_ref())).collect();
     Ok(Json(CallList { items, next, count }))
 }
 
@@ -137,7 +140,7 @@ pub(crate) async fn call_by_id(
     Path(id): Path<String>,
 ) -> Result<Json<Call>, Problem> {
     let live = node.cluster().read(cluster::State::live);
-    Ok(Json(call(&node, find(&live, &caller, &id)?)))
+    Ok(Json(call(&node, find(&live, &caller, &id)?, TenantView::of(&node, &caller).as_ref())))
 }
 
 /// DELETE /v1/calls/{id}.
@@ -161,9 +164,16 @@ pub(crate) fn state_of(call: LiveCall<'_>) -> &'static str {
     if call.answered_at().is_some() { "answered" } else { "ringing" }
 }
 
-/// A call as everybody is shown it.
-pub(crate) fn call(node: &NodeHandle, call: LiveCall<'_>) -> Call {
-    let ((party, callee), [from, to]) = (call.parties(), call.numbers().map(str::to_owned));
+/// The caller's number and the called one, as a tenant or the provider is shown them.
+fn numbers<'a>(call: LiveCall<'a>, view: Option<&TenantView>) -> [&'a str; 2] {
+    let [from, to] = call.numbers();
+    [if view.is_some() && call.is_withheld() { call::Facts::WITHHELD } else { from }, to]
+}
+
+/// A call as a tenant is shown it, or the provider.
+pub(crate) fn call(node: &NodeHandle, call: LiveCall<'_>, view: Option<&TenantView>) -> Call {
+    let is_shown = |gateway: &str| view.is_none_or(|view| view.has_gateway(gateway));
+    let ((party, callee), [from, to]) = (call.parties(), numbers(call, view).map(str::to_owned));
     let gateway = [Some(party), callee].into_iter().flatten().find_map(|party| match party {
         Party::Gateway { name } => Some(name),
         Party::Trunk { .. } => None,
@@ -187,12 +197,17 @@ pub(crate) fn call(node: &NodeHandle, call: LiveCall<'_>) -> Call {
         from,
         to,
         account,
-        gateway: gateway.map(ToString::to_string),
+        gateway: gateway.filter(|it| is_shown(it)).map(ToString::to_string),
         node: holder,
         home,
         started_at: call.started_at().to_rfc3339(),
         answered_at: call.answered_at().map(|at| at.to_rfc3339()),
-        slots: call.slots().iter().map(slot).collect(),
+        slots: call
+            .slots()
+            .iter()
+            .filter(|it| !matches!(&it.scope, trunk::Scope::Gateway(name) if !is_shown(name)))
+            .map(slot)
+            .collect(),
     }
 }
 

@@ -77,6 +77,8 @@ pub(crate) struct Status {
     /// Whether a majority of the voters answers
     pub(crate) quorum: bool,
     pub(crate) message: String,
+    /// What `cluster.detect` should be, where it is too short for the round trip that this node measures
+    pub(crate) warning: Option<String>,
     leader: Option<u64>,
     term: Option<u64>,
     voters: Option<usize>,
@@ -188,6 +190,7 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         node: Some(own.0),
         quorum: has_quorum,
         message,
+        warning: detect_warning(node),
         leader,
         term: Some(status.term),
         voters: Some(voters),
@@ -199,6 +202,14 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         moves: node.cluster().read(moves),
         shards: node.cluster().read(shards),
     }
+}
+
+fn detect_warning(node: &NodeHandle) -> Option<String> {
+    let standing = node.cluster().standing();
+    let (round_trip, needed) = (standing.round_trip.as_millis(), standing.detect_needed?.as_millis());
+    Some(format!(
+        "a round trip between nodes takes {round_trip} ms, too long for cluster.detect: set detect = \"{needed}ms\" on every node"
+    ))
 }
 
 fn shards(state: &cluster::State) -> Vec<ShardRow> {

@@ -171,6 +171,14 @@ impl Document {
         .query::<registrations::RegistrationQuery>()
         .answers::<registrations::RegistrationList>()
         .done();
+        self.add(
+            "delete",
+            "/v1/registrations/{name}",
+            "delete_registration",
+            "ends the registration of a trunk's account",
+        )
+        .answers::<registrations::Registration>()
+        .done();
         self.add("get", "/v1/registrations/{name}", "get_registration", "where one account is registered")
             .answers::<registrations::Registration>()
             .done();

@@ -139,6 +139,7 @@ fn of_members(status: &Status) -> Vec<Alert> {
     if !status.quorum {
         alerts.push(alert("bad", "cluster", None, &status.message));
     }
+    alerts.extend(status.warning.iter().map(|warning| alert("bad", "cluster", None, warning)));
     for node in &status.nodes {
         let level = match node.state {
             "ready" => continue,

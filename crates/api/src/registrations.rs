@@ -1,5 +1,7 @@
 //! Where accounts of trunks are registered, and with which carriers ours are.
 
+use crate::resources::decided;
+use crate::resources::fenced;
 use std::sync::Arc;
 
 use axum::Extension;
@@ -118,6 +120,29 @@ pub(crate) async fn by_name(
     found.map(Json).ok_or_else(|| {
         Problem::not_found(format!("no account is called {name}; `banyan get registrations` lists them"))
     })
+}
+
+/// DELETE /v1/registrations/{username}.
+pub(crate) async fn delete(
+    State(node): State<NodeHandle>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+) -> Result<Json<Registration>, Problem> {
+    let found = inbound(&node, &caller).into_iter().find(|it| it.name == name);
+    let (resources, can) = node.cluster().read(|state| (state.resources().clone(), state.records_moves()));
+    let Some((found, (trunk, account))) = found.zip(resources.owner_of(&name)) else {
+        return Err(Problem::not_found(format!(
+            "no account {name} of a trunk is registered; `banyan get registrations` lists those that are"
+        )));
+    };
+    if !can {
+        return Err(Problem::conflict(
+            "a node runs an older program, which can't delete registrations: upgrade it first",
+        ));
+    }
+    decided(node.cluster().unbind(trunk.name.clone(), account)).await?.ok_or_else(fenced)?;
+    caller.note(&node, "deleted", "registration", &name, trunk.tenant.as_ref()).await;
+    Ok(Json(found.gone()))
 }
 
 /// All that whoever asks may see.

@@ -1,5 +1,6 @@
 //! Resources: what operators put into the cluster.
 
+use crate::reserved::{self, OwnAddresses};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -299,6 +300,11 @@ async fn put_all(
     for _ in 0..TRIES {
         let resources = node.cluster().read(|state| state.resources().clone());
         let before = judge(caller, &set, &resources, condition)?;
+        // A tenant changes neither sources nor owners, and does not learn those of others.
+        let conflicts = match caller.tenant {
+            Some(_) => check_targets(node, &before, &set.resources, &resources).map(|()| Vec::new())?,
+            None => config::conflicts(&set.resources, &resources),
+        };
         let outcome = if dry_run {
             node.cluster().rehearse(set.resources.clone())
         } else {
@@ -325,7 +331,9 @@ async fn put_all(
             });
             caller.note_all(node, "put", &changed.collect::<Vec<_>>()).await;
         }
-        return Ok(Json(report(&applied, &before, &set, dry_run)));
+        let mut report = report(&applied, &before, &set, dry_run);
+        report.warnings.extend(conflicts);
+        return Ok(Json(report));
     }
     Err(busy())
 }
@@ -352,6 +360,20 @@ fn judge(
     }
     let refused = refused_names(&set.resources, resources);
     if refused.is_empty() { Ok(before) } else { Err(Problem::file(refused)) }
+}
+
+/// Refuses a tenant's SIP targets at gateways and at the cluster.
+fn check_targets(
+    node: &NodeHandle,
+    before: &[Option<Resource>],
+    set: &[Resource],
+    all: &Resources,
+) -> Result<(), Problem> {
+    let own = OwnAddresses::of(node);
+    let pairs = before.iter().zip(set);
+    let refused: Vec<String> =
+        pairs.filter_map(|(old, new)| reserved::refused(old.as_ref()?, new, all, &own)).collect();
+    if refused.is_empty() { Ok(()) } else { Err(Problem::forbidden(refused.join("\n"))) }
 }
 
 fn refusal(error: ApplyError, caller: &Caller) -> Problem {

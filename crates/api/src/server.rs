@@ -224,7 +224,7 @@ fn app(node: NodeHandle, rule: Arc<Guard>) -> Router {
         .route("/v1/nodes/{name}/drain", post(members::drain))
         .route("/v1/nodes/{name}/resume", post(members::resume))
         .route("/v1/registrations", get(registrations::list))
-        .route("/v1/registrations/{name}", get(registrations::by_name))
+        .route("/v1/registrations/{name}", get(registrations::by_name).delete(registrations::delete))
         .route("/v1/refused", get(refusals::list))
         .route("/v1/refused/{source}", get(refusals::by_source))
         .route("/v1/tokens", get(tokens::list).post(tokens::create))

@@ -1,5 +1,6 @@
 //! What was said on the wire in a call, as all nodes kept it.
 
+use crate::tenant_view::TenantView;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ::trace::{Capture, Head, Line, Way, in_clear};
@@ -58,6 +59,7 @@ pub(crate) async fn trace(
     let mut all = said(&testimonies);
     if let Some(tenant) = &caller.tenant {
         keep_own(&node, tenant, &mut all).await;
+        keep_own_legs(&node, &TenantView::new(&node, tenant.clone()), &id, &mut all);
     }
     // Within a microsecond, what came was there before what it set off.
     all.sort_by_key(|said| (said.head.at_us, said.head.way != Way::In));
@@ -126,6 +128,50 @@ async fn keep_own(node: &NodeHandle, tenant: &Name, all: &mut Vec<Said<'_>>) {
         let calls = lines.next().and_then(|line| dialogs.get(&line.call_id));
         calls.is_some_and(|calls| !calls.is_empty() && calls.is_subset(&own))
     });
+}
+
+/// Leaves the legs of a tenant's calls that are not a carrier's, of those calls that they alone show to be asked for by `id`.
+fn keep_own_legs(node: &NodeHandle, view: &TenantView, id: &str, all: &mut Vec<Said<'_>>) {
+    all.sort_by_key(|said| (said.head.at_us, said.head.way != Way::In));
+    let lines: Vec<Line> = all.iter().map(|said| Line::of(said.message)).collect();
+    let legs = legs(node, all, &lines);
+    let hidden: BTreeSet<&str> = all
+        .iter()
+        .zip(&lines)
+        .filter(|(said, _)| {
+            let remote = said.head.remote;
+            match view.gateway_at(remote.ip(), remote.port()) {
+                Some(is_own) => !is_own,
+                None => said.head.way != Way::In && has_withheld_number(said.message),
+            }
+        })
+        .map(|(_, line)| line.call_id.as_str())
+        .collect();
+    let call_of = |line: &Line| {
+        legs.get(&line.call_id).filter(|_| !hidden.contains(line.call_id.as_str())).map(|leg| &leg.call)
+    };
+    let is_asked = |line: &&Line| {
+        let is_named = line.call_id == id || call_of(line).is_some_and(|call| call == id);
+        is_named || [&line.from, &line.to].iter().any(|it| cluster::is_same_number(it, id))
+    };
+    let is_id = |line: &Line| {
+        line.call_id == id
+            || line
+                .call
+                .is_some_and(|call| CallId::from_hex(id.as_bytes()).is_some_and(|it| it.original() == call))
+    };
+    let by_id = lines.iter().any(is_id);
+    let asked: BTreeSet<&String> =
+        lines.iter().filter(|line| by_id || is_asked(line)).filter_map(call_of).collect();
+    let mut lines = lines.iter();
+    all.retain(|_| lines.next().and_then(call_of).is_some_and(|call| asked.contains(call)));
+}
+
+/// Whether a message of ours has a withheld number. Only carriers are sent that, wherever a redirect has led.
+fn has_withheld_number(message: &[u8]) -> bool {
+    let Ok(message) = sip::Message::parse(message, sip::Framing::Datagram) else { return false };
+    let names = [sip::Name::PAssertedIdentity, sip::Name::RemotePartyId];
+    message.get(sip::Name::Privacy).is_some() && names.iter().any(|name| message.get(*name).is_some())
 }
 
 /// Whether a call is a tenant's.

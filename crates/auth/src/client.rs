@@ -5,8 +5,7 @@ use std::fmt;
 use thiserror::Error;
 use zeroize::Zeroize;
 
-use crate::algorithm::Algorithm;
-use crate::ha1::Ha1;
+use crate::scheme::Scheme;
 
 /// A user name and a password for one peer. Prints as `***`; the password's memory is cleared.
 #[derive(Clone)]
@@ -48,7 +47,7 @@ pub struct Response {
     /// `response=`.
     pub response: Vec<u8>,
     /// `algorithm=`, where the challenge names one.
-    pub algorithm: Option<Algorithm>,
+    pub algorithm: Option<Scheme>,
     /// `nc=` and `cnonce=`, with `qop=auth`, where the challenge offers it.
     pub counted: Option<(u32, Vec<u8>)>,
     /// `opaque=`.
@@ -93,8 +92,9 @@ impl Credentials {
                 continue;
             }
             let Ok(realm) = std::str::from_utf8(offered.realm) else { continue };
-            let ha1 = Ha1::new(&self.username, realm, &self.password);
-            let Ok(response) = respond(&self.username, &ha1, &offered, method, uri, count, cnonce) else {
+
+            let Ok(response) = respond(&self.username, &self.password, &offered, method, uri, count, cnonce)
+            else {
                 continue;
             };
             self.realm = Some(realm.to_owned());
@@ -122,14 +122,14 @@ impl fmt::Debug for Credentials {
 /// It offers nothing that is known.
 pub fn respond(
     username: &str,
-    ha1: &Ha1,
+    password: &str,
     offered: &Offered<'_>,
     method: &[u8],
     uri: &[u8],
     count: u32,
     cnonce: &[u8],
 ) -> Result<Response, Refusal> {
-    let algorithm = Algorithm::of(offered.algorithm).ok_or(Refusal::Unknown)?;
+    let algorithm = Scheme::of(offered.algorithm).ok_or(Refusal::Unknown)?;
     let counts = match offered.qop {
         None => false,
         Some(list) => {
@@ -137,7 +137,13 @@ pub fn respond(
             words.any(|word| word.eq_ignore_ascii_case(b"auth")).then_some(true).ok_or(Refusal::Unknown)?
         }
     };
-    let (ha1, ha2) = (ha1.hex(algorithm), algorithm.hash(&[method, uri]));
+    let mut ha1 = algorithm.hash(&[username.as_bytes(), offered.realm, password.as_bytes()]);
+    if algorithm.is_session() {
+        // The cnonce is sent with a qop alone.
+        counts.then_some(()).ok_or(Refusal::Unknown)?;
+        ha1 = algorithm.hash(&[&ha1, offered.nonce, cnonce]);
+    }
+    let ha2 = algorithm.hash(&[method, uri]);
     let nc = format!("{count:08x}");
     let response = if counts {
         algorithm.hash(&[&ha1, offered.nonce, nc.as_bytes(), cnonce, b"auth", &ha2])
@@ -170,10 +176,9 @@ mod tests {
             opaque: Some(b"FQhe/qaU925kfnzjCev0ciny7QMkPqMAFRtzCUYo5tdS"),
             stale: false,
         };
-        let ha1 = Ha1::new("Mufasa", "http-auth@example.org", "Circle of Life");
         let cnonce = b"f2/wE4q74E6zIJEtWaHKaf5wv/H5QzzpXusqGemxURZJ";
-        let answer =
-            respond("Mufasa", &ha1, &offered, b"GET", b"/dir/index.html", 1, cnonce).expect("answered");
+        let answer = respond("Mufasa", "Circle of Life", &offered, b"GET", b"/dir/index.html", 1, cnonce)
+            .expect("answered");
         assert_eq!(answer.opaque.as_deref(), offered.opaque);
         answer.response
     }
@@ -198,10 +203,10 @@ mod tests {
     /// RFC 2617 §3.5; without `qop`, §3.2.2.1's other form, its value by `md5sum`.
     #[test]
     fn rfc_2617_3_5_is_answered_with_and_without_qop() {
-        let ha1 = Ha1::new("Mufasa", "testrealm@host.com", "Circle Of Life");
         let answer = |qop| {
             let offered = testrealm(qop);
-            respond("Mufasa", &ha1, &offered, b"GET", b"/dir/index.html", 1, b"0a4f113b").expect("answered")
+            respond("Mufasa", "Circle Of Life", &offered, b"GET", b"/dir/index.html", 1, b"0a4f113b")
+                .expect("answered")
         };
         let counted = answer(Some(b"auth,auth-int"));
         assert_eq!(counted.response, b"6629fae49393a05397450978507c4ef1");
@@ -216,10 +221,10 @@ mod tests {
     fn the_topmost_known_challenge_is_answered() {
         let of = |algorithm| Offered { algorithm: Some(algorithm), ..testrealm(Some(b"auth")) };
         let mut credentials = Credentials::new("Mufasa", "Circle Of Life");
-        let offers = [of(b"SHA-512-256"), of(b"SHA-256"), of(b"MD5")];
+        let offers = [of(b"AKAv1-MD5"), of(b"SHA-256"), of(b"MD5")];
         let answer = credentials.answer(offers, b"GET", b"/", 1, b"c").expect("answered");
-        assert_eq!(answer.algorithm, Some(Algorithm::Sha256));
-        assert_eq!(credentials.answer([of(b"SHA-512-256")], b"GET", b"/", 1, b"c"), Err(Refusal::Unknown));
+        assert_eq!(answer.algorithm, Scheme::of(Some(b"SHA-256")));
+        assert_eq!(credentials.answer([of(b"AKAv1-MD5")], b"GET", b"/", 1, b"c"), Err(Refusal::Unknown));
         let auth_int = Offered { qop: Some(b"auth-int"), ..of(b"MD5") };
         assert_eq!(credentials.answer([auth_int], b"GET", b"/", 1, b"c"), Err(Refusal::Unknown));
     }
@@ -239,5 +244,29 @@ mod tests {
     #[test]
     fn i39_credentials_print_nothing() {
         assert_eq!(format!("{:?}", Credentials::new("user", "canary")), "***");
+    }
+
+    #[test]
+    fn session_algorithms_and_sha_512_256_are_answered() {
+        // Worked out with Python's hashlib, by RFC 7616 §3.4.1 and §3.4.2.
+        for (name, expected) in [
+            ("MD5-sess", "d0a24a48ca1ba67ae812ee449b617633"),
+            ("SHA-256-sess", "d268d65e5057cca033ada0440bcc821cd319b228a89885728b8bce0e9fc4e037"),
+            ("SHA-512-256", "acea46e42bbe540271c19357732fe227bc57bbca38c7539485712034f6c0e3ae"),
+        ] {
+            let offered = Offered {
+                realm: b"r",
+                nonce: b"n",
+                algorithm: Some(name.as_bytes()),
+                qop: Some(b"auth"),
+                opaque: None,
+                stale: false,
+            };
+            let answer = respond("u", "p", &offered, b"INVITE", b"sip:x", 1, b"c").expect("answered");
+            assert_eq!(
+                (answer.algorithm.map(Scheme::name), &answer.response[..]),
+                (Some(name), expected.as_bytes())
+            );
+        }
     }
 }

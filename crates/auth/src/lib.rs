@@ -20,6 +20,7 @@ mod client;
 mod ha1;
 mod key;
 mod nonce;
+mod scheme;
 mod seal;
 mod server;
 
@@ -28,5 +29,6 @@ pub use client::{Credentials, Offered, Refusal, Response, respond};
 pub use ha1::Ha1;
 pub use key::derive;
 pub use nonce::{NONCE_LIFETIME, Nonce, NonceKey, NonceText, Use};
+pub use scheme::Scheme;
 pub use seal::Seal;
 pub use server::{Checked, Claim, Taken, check};

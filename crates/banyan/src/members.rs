@@ -82,7 +82,12 @@ fn headline(status: &Value) -> String {
         Some(leader) => format!("node {leader} leads in term {}", text("term")),
         None => "nobody leads".to_owned(),
     };
-    format!("{message}\n{leader}; {} home(s), {} call(s)", text("homes"), text("calls"))
+    let warning = status
+        .get("warning")
+        .and_then(Value::as_str)
+        .map(|it| format!("\nwarning: {it}"))
+        .unwrap_or_default();
+    format!("{message}\n{leader}; {} home(s), {} call(s){warning}", text("homes"), text("calls"))
 }
 
 fn join(client: &Client, node: &str) -> Result {

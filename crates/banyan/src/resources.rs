@@ -120,6 +120,10 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
         }
         other => other,
     })?;
+    // The cluster repeats the warnings about the file, with places in what it was sent.
+    let warnings =
+        answer.get("warnings").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
+    warnings.filter(|it| !it.contains("warning:")).for_each(|warning| eprintln!("warning: {warning}"));
     let results = answer.get("results").and_then(Value::as_array).cloned().unwrap_or_default();
     match args.output {
         Format::Table => {
@@ -210,7 +214,7 @@ pub fn describe(client: &Client, kind: &str, name: &str) -> Result {
 /// `banyan delete`.
 pub fn delete(client: &Client, kind: &str, name: &str) -> Result {
     let kind = kind_of(kind)?;
-    if !kind.is_resource {
+    if !kind.is_resource && kind.name != "registrations" {
         return Err(Failure::Usage(format!("{} can't be deleted", kind.name)));
     }
     client.delete(&format!("/v1/{}/{}", kind.name, escape(name)))?;

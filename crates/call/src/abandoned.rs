@@ -29,6 +29,8 @@ pub(crate) struct AbandonedInvite {
     pub cancel: Option<NonInviteClient>,
     /// A 2xx came: other forks' may follow for 64·T1 (RFC 3261 §13.2.2.4).
     pub answered: bool,
+    /// Whether its caller has left, so that no other target rings beside it.
+    pub is_last: bool,
     /// With which account its callee knows us.
     pub account: Option<AccountAt>,
 }
@@ -115,8 +117,9 @@ impl Abandoned {
             let flow = fading.flow;
             while let Some(output) = fading.client.poll_output() {
                 match output {
-                    // Who hears an INVITE only now would ring beside the next target (I-41).
-                    Tx::Send(bytes) if fading.client.invite() == Some(&bytes) => {}
+                    // A callee that receives the INVITE only now would ring beside the next target (I-41). The last one gets its
+                    // copies: without a response to one it can't be cancelled (RFC 3261 §9.1).
+                    Tx::Send(bytes) if !fading.is_last && fading.client.invite() == Some(&bytes) => {}
                     Tx::Send(bytes) => queue.send(flow, bytes),
                     Tx::SendCancel => {
                         let invite = (&fading.invite.view(), &reason[..]);

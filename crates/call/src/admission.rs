@@ -127,6 +127,9 @@ fn examine(
     facts.details = verification::note(context, arrival, &plan.called, signed, &mut caller);
     facts.asserted = Some(caller.asserted.clone()).filter(|asserted| !asserted.is_empty());
     facts.presented = Some(caller.number.clone()).filter(|number| !number.is_empty());
+    if caller.private && arrival.party.trunk().is_none() {
+        facts.presented = Some(Facts::WITHHELD.to_owned());
+    }
     let has_payer = facts.charge_number.is_some() || !settings.is_some_and(|it| it.identity.charge_info);
     if !has_payer && trunk::is_toll_free(&caller.number) {
         facts.warnings.push("identity.charge_info: a toll-free caller ID without P-Charge-Info".to_owned());

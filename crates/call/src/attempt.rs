@@ -132,12 +132,18 @@ impl Setup {
         let (attempt, admit) = (invitation.attempt.as_ref()?, invitation.admit.as_ref()?);
         let target = admit.plan.targets.get(usize::from(attempt.target))?;
         // A forwarded call goes where any call of its trunk would.
-        let is_sent_on = target.redirected.as_ref().is_some_and(|it| it.forwarded.is_none());
+        let is_sent_on = target.redirected.as_ref().is_some_and(|it| it.is_contact());
         if is_sent_on && !planted("redirect-trusted-by-name") {
             // Whatever a trusted name leads to.
             let redirect =
                 settings(&identity.context.resources, &target.party).map(|settings| &settings.redirect);
             hops.retain(|hop| redirect.is_none_or(|redirect| !redirect.is_denied(hop.address.ip())));
+        }
+        let trunk = target.party.trunk().and_then(|name| identity.context.resources.trunks.get(name));
+        if let Some(trunk) = trunk
+            .filter(|trunk| !is_sent_on && is_named_by_customer(target, trunk, &identity.context.resources))
+        {
+            hops.retain(|hop| !identity.context.is_reserved(trunk, *hop));
         }
         let leads_nowhere = hops.is_empty();
         hops.retain(|hop| identity.context.address(hop.transport, hop.address).is_some());
@@ -180,7 +186,11 @@ impl Setup {
         media.under_tls.egress = flow.transport == Transport::Tls;
         let offer = match media.egress_offer(identity) {
             Ok(offer) => offer,
-            Err(answer) => return Some(Ask::Refuse(answer)),
+            Err(answer) => {
+                let mut later = admit.plan.targets.iter().skip(usize::from(attempt.target));
+                let has_other = answer.status == 488 && later.any(|it| it.party != target.party);
+                return Some(if has_other { Ask::Failed(488) } else { Ask::Refuse(answer) });
+            }
         };
         let (session_expires, challenge) = (invitation.session_expires, invitation.challenge.as_deref());
         let number = attempt.number;
@@ -312,7 +322,7 @@ impl Setup {
         (status, response): (u16, Option<&OwnedMessage>),
     ) -> (Option<u16>, Vec<Target>) {
         let challenge = response.and_then(|m| self.challenged(identity, target, status, &m.view()));
-        let may_be_clear = media.may_ask_in_clear(identity, status);
+        let may_be_clear = response.is_some() && media.may_ask_in_clear(identity, status);
         let Some(invitation) = self.invitation.as_mut() else { return (None, Vec::new()) };
         let demanded = response.filter(|_| status == 422).and_then(|m| m.view().min_se().ok().flatten());
         match demanded.filter(|min_se| invitation.session_expires.is_none_or(|had| had < *min_se)) {
@@ -357,7 +367,7 @@ impl Setup {
         let delivery = &settings(&identity.context.resources, party)?.delivery;
         let outcome = match status {
             408 => trunk::Outcome::NoAnswer,
-            503 | 504 if !invitation.has_response() => trunk::Outcome::Unreachable,
+            488 | 503 | 504 if !invitation.has_response() => trunk::Outcome::Unreachable,
             // A redirect that nobody follows is as good as no answer (contract: the next target, else 480).
             300..400 => trunk::Outcome::Unreachable,
             status => trunk::Outcome::Status(status),
@@ -473,6 +483,19 @@ impl Setup {
     pub fn account_asked(&self, target: u16) -> Option<AccountAt> {
         let admit = self.invitation.as_ref()?.admit.as_ref()?;
         AccountAt::of(admit.plan.targets.get(usize::from(target))?)
+    }
+}
+
+/// Whether the customer alone decides to which address a target leads: by DNS, or by the Path of its REGISTER.
+fn is_named_by_customer(target: &Target, trunk: &trunk::Trunk, resources: &trunk::Resources) -> bool {
+    match &target.registered {
+        Some(registered) => target.host.ip().is_none() || !registered.route.is_empty(),
+        // Only the provider can name a gateway itself.
+        None => {
+            trunk.tenant.is_some()
+                && target.host.ip().is_none()
+                && !resources.gate().names_gateway(trunk, &target.host, 0)
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Requests of one leg on their way to the other, and the answers on their way back (RFC 3261 §12.2, §14; RFC 3264 §8;
 //! RFC 3311; RFC 4028). A 2xx that changes the session is committed before either side gets it.
 
+use crate::refer;
 use bytes::Bytes;
 use dialog::{Received, Reject, ReliableOrder};
 use machine::{Instant, Machine};
@@ -26,7 +27,7 @@ use crate::security::Said;
 pub(crate) enum RequestOutcome {
     Refuse(Reject),
     Answer(u16),
-    /// BYE, with its Reason lines.
+    /// BYE, with the header lines that pass to the other leg.
     Bye(Vec<u8>),
     /// A BYE that a later request overtook.
     LateBye(Reject),
@@ -93,7 +94,15 @@ impl Dialogs {
     ) {
         let Some(side) = self.exchanges.asked(index).map(|asked| asked.side.other()) else { return };
         let Some(method) = asked.method() else { return };
-        let mut extra = identity.bridged_lines(asked, side);
+        let target = self.legs.as_ref().map_or("", |legs| &legs.leg(side).dialog.state().remote_target);
+        let extra = match method {
+            Method::Refer => refer::lines(identity, asked, side, target),
+            _ => Ok(identity.bridged_lines(asked, side)),
+        };
+        let mut extra = match extra {
+            Ok(extra) => extra,
+            Err(answer) => return self.refuse(now, identity, queue, index, &answer),
+        };
         let targets = matches!(method, Method::Invite | Method::Update);
         let content_type = asked.get(Name::ContentType).filter(|_| !targets).unwrap_or(b"application/sdp");
         let body = Some(dialog::Body { content_type, bytes: &body }).filter(|body| !body.bytes.is_empty());
@@ -192,7 +201,7 @@ impl Dialogs {
         let Some(asked) = exchange.asked.as_ref() else { return };
         let reason: &[u8] = if far == status { view.reason_phrase() } else { b"" };
         let extra = match far {
-            401 | 407 => identity.unanswered_lines(asked.side.other()),
+            401 | 407 => identity.unanswered_lines(asked.side.other(), &view),
             _ if far == status => identity.bridged_lines(&view, asked.side),
             _ => Vec::new(),
         };
@@ -236,6 +245,9 @@ impl Dialogs {
             false => theirs.clone(),
         };
         let answer = match &offered {
+            Some(offer) if !offer.is_empty() && theirs.is_empty() => {
+                media.assumed_answer(identity, near, offer, &said)
+            }
             Some(offer) if !offer.is_empty() => media.describe(identity, near, &said, Said::Answer(offer)),
             Some(_) if delayed => media.describe(identity, near, &said, Said::Offer),
             _ => Ok(Bytes::new()),
@@ -476,12 +488,12 @@ impl Dialogs {
                 RequestOutcome::Answer(405)
             }
             Err(reject) => RequestOutcome::Refuse(reject),
-            Ok(Received::Bye) => RequestOutcome::Bye(reason_lines(request)),
+            Ok(Received::Bye) => RequestOutcome::Bye(identity.bridged_lines(request, side.other())),
             Ok(Received::Prack) => RequestOutcome::Answer(200),
             Ok(_) if matches!(queue.stage, Stage::Ending | Stage::Over) => {
                 RequestOutcome::Refuse(Reject::NoSuchDialog)
             }
-            // The answer is on its way to a quorum; in a moment this can be served.
+            // It has waited for the commit of the answer for too long.
             Ok(_) if queue.stage != Stage::Answered => {
                 RequestOutcome::Refuse(Reject::OfferPending { retry_after_s: 1 })
             }

@@ -1,5 +1,8 @@
 //! The machine of one call: what it holds, how inputs reach its parts, and when it is over.
 
+use crate::deferred::Deferred;
+use crate::liveness::{self, Liveness};
+use crate::moves::Moves;
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,7 +24,7 @@ use crate::exchange::{Exchange, Exchanges, Kind};
 use crate::host_failover::HostFailover;
 use crate::id::CallId;
 use crate::identity::Identity;
-use crate::io::{Arrival, Event, Input, Output, TakePorts};
+use crate::io::{Arrival, Event, Input, Output, RelayChange, TakePorts};
 use crate::ivr::Heard;
 use crate::live::{CallRecord, Phase};
 use crate::media::Media;
@@ -59,6 +62,10 @@ pub struct Call {
     pub(crate) hangup_wanted: Option<Box<Hangup>>,
     /// The flow that has the call.
     pub(crate) attendance: Option<Box<Attendance>>,
+    /// Requests that came early.
+    pub(crate) deferred: Deferred,
+    /// After a restore, until both peers are known to be there.
+    pub(crate) liveness: Option<Box<Liveness>>,
     gone: bool,
 }
 
@@ -154,6 +161,8 @@ impl Call {
             ending: None,
             hangup_wanted: None,
             attendance: None,
+            deferred: Deferred::default(),
+            liveness: None,
             gone: false,
         }
     }
@@ -168,6 +177,7 @@ impl Call {
         if self.gone {
             return;
         }
+        self.moves().follow_bindings(false);
         match input {
             Input::Received { message, flow } => self.hear(now, wall, message, flow),
             Input::Ports(more) => self.ports_drawn(now, wall, more),
@@ -180,7 +190,14 @@ impl Call {
             }
             Input::PeerLocated(name, hops) => self.dialogs.peer_located(&mut self.identity, &name, &hops),
             Input::Hangup(reason) => self.hang_up(now, wall, Hangup::ours(reason)),
-            Input::Latched(side, address) => self.media.latched(&mut self.queue, side, address),
+            Input::Latched(side, stream, address) => {
+                self.media.latched(&self.identity, &mut self.queue, side, stream, address)
+            }
+            Input::Counted { ingress, egress } => self.check_peers(now, wall, Sides { ingress, egress }),
+            Input::CutOff if self.queue.stage == Stage::Ending && self.dialogs.legs.is_some() => {
+                self.dialogs.answer_kind(now, &self.identity, &mut self.queue, &Kind::Bye, 200);
+            }
+            Input::CutOff => {}
             Input::Silent(side) => {
                 self.queue.note("one-way-audio");
                 self.queue.note(match side {
@@ -199,8 +216,54 @@ impl Call {
             }
             Input::Digit(digit) => Attendant { call: self, now, wall }.hear(Heard::Digit(digit)),
         }
+        self.serve_deferred(now, wall);
         self.tend_flow(now, wall);
         self.settle();
+    }
+
+    pub(crate) fn moves(&mut self) -> Moves<'_> {
+        let Call { identity, queue, media, dialogs, .. } = self;
+        Moves { identity, queue, media, dialogs }
+    }
+
+    fn serve_deferred(&mut self, now: Instant, wall: WallTime) {
+        while let Some(request) = self.deferred.poll(now, self.queue.stage, &self.dialogs) {
+            self.serve_request(now, wall, request);
+        }
+    }
+
+    /// The relay has said which peers have sent media since the call was restored. The others are probed, or are gone.
+    fn check_peers(&mut self, now: Instant, wall: WallTime, has_sent: Sides<bool>) {
+        for side in [Side::Ingress, Side::Egress] {
+            let (Some(known), Some(legs)) = (self.liveness.as_mut(), self.dialogs.legs.as_ref()) else {
+                return;
+            };
+            let flow = legs.leg(side).flow;
+            if *has_sent.of(side) || flow.is_ours() {
+                known.received(side);
+            }
+            // A peer on a stream that need not send media may just not have connected again.
+            let is_proof = flow.transport == trunk::Transport::Udp || self.media.is_expected_from(side);
+            match known.verdict(now, side) {
+                liveness::Verdict::Alive => {}
+                liveness::Verdict::Probe => {
+                    self.dialogs.ask_presence(now, &self.identity, &mut self.queue, side)
+                }
+                liveness::Verdict::Silent if !is_proof => known.received(side),
+                liveness::Verdict::Silent => {
+                    let hangup =
+                        Hangup { from: None, ..Hangup::of(side, "no media and no answer to a probe") };
+                    self.peer_gone(now, wall, hangup, side);
+                }
+            }
+        }
+        self.liveness.take_if(|it| it.is_settled());
+    }
+
+    /// A peer has left without a BYE that was received. If that was before a restore, the call ended at its last sign of life.
+    pub(crate) fn peer_gone(&mut self, now: Instant, wall: WallTime, hangup: Hangup, side: Side) {
+        let ended_at = self.liveness.as_ref().and_then(|it| it.ended_at(side));
+        self.hang_up(now, ended_at.map_or(wall, |at| at.min(wall)), hangup);
     }
 
     /// A flow that has the call, if one does, sees what became of it.
@@ -240,6 +303,11 @@ impl Call {
         if self.gone {
             return;
         }
+        self.moves().follow_bindings(false);
+        self.moves().handle_timeout(now);
+        if self.liveness.as_mut().is_some_and(|it| it.is_due(now)) {
+            self.queue.outputs.push_back(Output::Relay(RelayChange::Count));
+        }
         while let Some(timer) = self.queue.timers.expired(now) {
             match timer {
                 CallTimer::NoResponse => {
@@ -264,6 +332,7 @@ impl Call {
         self.exchanges_fired(now, wall, fired);
         self.leg_timeouts(now, wall);
         self.abandoned.handle_timeout(now, &self.identity, &mut self.queue);
+        self.serve_deferred(now, wall);
         self.tend_flow(now, wall);
         self.settle();
     }
@@ -298,6 +367,8 @@ impl Call {
                 next = Some(next.map_or(at, |n: Instant| n.min(at)));
             }
         };
+        sooner(self.deferred.poll_timeout());
+        sooner(self.liveness.as_ref().map(|it| it.poll_timeout()));
         if let Some(invitation) = &self.setup.invitation {
             sooner(invitation.server.poll_timeout());
             sooner(invitation.expires_at);
@@ -376,6 +447,7 @@ impl Call {
         self.dialogs.exchanges = Exchanges::default();
         self.abandoned.invites.clear();
         self.queue.waiting.clear();
+        (self.deferred, self.liveness) = (Deferred::default(), None);
         self.dialogs.wanted.clear();
         self.queue.timers.clear_all();
     }
@@ -420,7 +492,7 @@ impl Call {
     fn end_answered(&mut self, now: Instant, wall: WallTime, hangup: Hangup) {
         self.queue.stage = Stage::Ending;
         self.queue.timers.clear_all();
-        self.dialogs.rehoming = None;
+        (self.dialogs.rehoming, self.liveness) = (None, None);
         let is_over =
             |wanted: &Wanted| matches!(wanted, Wanted::Rehome | Wanted::Presence | Wanted::Digit(..));
         self.dialogs.wanted.retain(|(_, wanted)| !is_over(wanted));
@@ -643,6 +715,10 @@ impl Call {
             return self.hang_up(now, wall, Hangup::ours("no ACK"));
         }
         self.dialogs.ask_streams(strays);
+        let last_alive =
+            WallTime(confirm.answered_at.0.saturating_add(i64::try_from(lasted.as_millis()).unwrap_or(0)));
+        self.liveness = Some(Box::new(Liveness::new(now, last_alive, self.identity.times().give_up())));
+        self.moves().follow_bindings(true);
         if !confirm.delayed_offer {
             self.dialogs.ask_for_description(now, &self.identity, &mut self.queue, &self.media);
         }

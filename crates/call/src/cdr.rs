@@ -156,9 +156,9 @@ impl Cdr {
             })
             .collect();
         cdr.redirect = record.attempts.iter().rev().find_map(|tried| {
-            let by = tried.redirected.as_ref()?;
+            let by = tried.redirected.as_ref().filter(|by| by.is_by_response())?;
             let (server, rule) = (by.server.clone(), by.rule.clone());
-            let (to, forwarded) = (tried.uri.clone(), by.forwarded.is_some());
+            let (to, forwarded) = (tried.uri.clone(), !by.is_contact());
             Some(Box::new(CdrRedirect { server, to, rule, forwarded }))
         });
         // A call that was forwarded has a record of its own: what it came through is not this one's.
@@ -182,15 +182,20 @@ impl Cdr {
         cdr
     }
 
-    /// The record of the call that a trunk forwarded, where a redirect made one of this: `cdr` is what this one leaves.
-    /// It begins with the first INVITE that went out for it, and is that trunk's.
-    pub fn forwarding(record: &CallRecord, cdr: &Cdr) -> Option<Cdr> {
+    /// The record of the leg that a trunk forwarded this call on: `cdr` is what the call itself leaves. It begins with the first
+    /// INVITE that went out for it, and is that trunk's. `by_callee`: it is answered when its callee answers, not when a flow did.
+    pub fn forwarding(record: &CallRecord, cdr: &Cdr, by_callee: bool) -> Option<Cdr> {
         let first = record.attempts.iter().position(is_forwarded)?;
         let last = record.attempts.iter().rfind(|tried| is_forwarded(tried))?;
         let forwarded = last.redirected.as_ref()?.forwarded.as_ref()?;
         let attempts = record.attempts.iter().zip(&cdr.attempts).filter(|(tried, _)| is_forwarded(tried));
         let attempts: Vec<CdrAttempt> = attempts.map(|(_, attempt)| attempt.clone()).collect();
-        let answered_at = cdr.answered_at.filter(|_| record.attempts.last().is_some_and(is_forwarded));
+        let mut answered_at = cdr.answered_at.filter(|_| record.attempts.last().is_some_and(is_forwarded));
+        if by_callee {
+            let answer = last.ended.filter(|_| !record.is_in_flow());
+            answered_at =
+                answered_at.zip(answer).map(|(first, own)| own.at.clamp(first, cdr.ended_at.max(first)));
+        }
         let started_at = record.attempts.get(first)?.started_at;
         // Unless it was answered, it ended with its last attempt.
         let last_attempt = attempts.last()?;
@@ -198,6 +203,10 @@ impl Cdr {
             (None, Some(at), Some(status)) => (at.max(started_at), status),
             _ => (cdr.ended_at, cdr.sip_status),
         };
+        let mut facts = Facts { to: forwarded.called.clone(), ..cdr.facts.clone() };
+        if record.admit.caller.private {
+            facts.presented = Some(Facts::WITHHELD.to_owned());
+        }
         Some(Cdr {
             id: cdr.id.forwarded(),
             linked: Some(cdr.id),
@@ -205,7 +214,7 @@ impl Cdr {
             trunk: Some(forwarded.trunk.clone()),
             account: None,
             direction: Direction::Forward,
-            facts: Facts { to: forwarded.called.clone(), ..cdr.facts.clone() },
+            facts,
             started_at,
             ringing_at: cdr.ringing_at.filter(|at| (started_at..=ended_at).contains(at)),
             answered_at,

@@ -2,7 +2,7 @@
 //! target that asked, with that gateway's own account, and nowhere else (I-35). What follows inside the dialog is
 //! `credentials`'s; a challenge of anybody else is a refusal.
 
-use auth::{Algorithm, Ha1, Offered};
+use auth::{Offered, Scheme};
 use sip::{Authorization, Credentials, Message, Name, Writer};
 use trunk::{Party, Target};
 
@@ -72,21 +72,11 @@ pub(crate) struct ChallengedRequest<'a> {
     pub(crate) cnonce: &'a str,
 }
 
-/// Writes the answer to a challenge.
-pub(crate) fn push(
-    writer: &mut Writer<'_>,
-    challenge: &Challenged,
-    account: (&str, &Ha1),
-    asked: &ChallengedRequest<'_>,
-) {
-    push_counted(writer, challenge, account, asked, challenge.count());
-}
-
-/// As `push`, for a nonce that was used before.
+/// Writes the answer to a challenge; `count` is how often its nonce was used, this time included.
 pub(crate) fn push_counted(
     writer: &mut Writer<'_>,
     challenge: &Challenged,
-    (username, ha1): (&str, &Ha1),
+    (username, password): (&str, &str),
     asked: &ChallengedRequest<'_>,
     count: u32,
 ) {
@@ -99,7 +89,7 @@ pub(crate) fn push_counted(
         stale: false,
     };
     let ChallengedRequest { method, uri, cnonce } = *asked;
-    let Ok(said) = auth::respond(username, ha1, &offered, method, uri, count, cnonce.as_bytes()) else {
+    let Ok(said) = auth::respond(username, password, &offered, method, uri, count, cnonce.as_bytes()) else {
         return;
     };
     let answer = Authorization {
@@ -141,11 +131,26 @@ pub(crate) fn topmost(
     all.find(|challenge| realm.is_none_or(|realm| challenge.realm == realm))
 }
 
+/// What the first challenge of a response asks for, if none of them can be answered.
+pub(crate) fn unsupported(response: &Message<'_>) -> Option<String> {
+    let (lines, by_proxy) = lines(response.status()?)?;
+    let first =
+        response.credentials(lines).next().filter(|_| topmost(response, lines, by_proxy, None).is_none())?;
+    let text = |name: &[u8]| first.get(name).map(|it| trunk::clipped(&String::from_utf8_lossy(&it)));
+    Some(match (first.is_digest(), text(b"qop")) {
+        (false, _) => "a scheme other than Digest".to_owned(),
+        (true, qop) => {
+            let algorithm = text(b"algorithm").unwrap_or_else(|| "MD5".to_owned());
+            format!("Digest with algorithm {algorithm} and qop {}", qop.as_deref().unwrap_or("none"))
+        }
+    })
+}
+
 /// A challenge that can be answered.
 pub(crate) fn read(line: &Credentials<'_>, by_proxy: bool) -> Option<Challenged> {
     let text = |name: &[u8]| line.get(name).and_then(|it| String::from_utf8(it.into_owned()).ok());
     let (algorithm, qop) = (text(b"algorithm"), text(b"qop"));
-    Algorithm::of(algorithm.as_deref().map(str::as_bytes))?;
+    Scheme::of(algorithm.as_deref().map(str::as_bytes))?;
     let counts = match &qop {
         None => false,
         Some(list) => list.split(',').any(|word| word.trim().eq_ignore_ascii_case("auth")).then_some(true)?,

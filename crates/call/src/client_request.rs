@@ -3,7 +3,6 @@
 
 use std::net::SocketAddr;
 
-use auth::Ha1;
 use bytes::Bytes;
 use machine::museum::planted;
 use sip::{Contact, Message, Method, Name, NameAddr, Uri, Writer, push_host_port, push_number};
@@ -45,6 +44,8 @@ pub struct Registering<'a> {
     pub expires_s: u32,
     /// The challenge that it answers, and the password.
     pub answers: Option<(&'a Challenged, &'a str)>,
+    /// How often the nonce of that challenge was used, this time included (RFC 7616 §3.4).
+    pub nonce_count: u32,
 }
 
 impl ClientRequest<'_> {
@@ -63,11 +64,16 @@ impl ClientRequest<'_> {
         writer.header(Name::Supported, &[b"path"]);
         writer.number(Name::Expires, what.expires_s);
         if let Some((challenge, password)) = what.answers {
-            let ha1 = Ha1::new(what.username, &challenge.realm, password);
             let parts: [&[u8]; 2] = [b"errand", &self.id.0.to_be_bytes()];
             let cnonce = format!("{:032x}", self.context.secret.digest(&parts));
             let asked = ChallengedRequest { method: b"REGISTER", uri: uri.as_bytes(), cnonce: &cnonce };
-            challenge::push(&mut writer, challenge, (what.username, &ha1), &asked);
+            challenge::push_counted(
+                &mut writer,
+                challenge,
+                (what.username, password),
+                &asked,
+                what.nonce_count,
+            );
         }
         writer.end();
         out.into()
@@ -332,7 +338,14 @@ mod tests {
         let (context, series, id) = (context(), CallId(3), CallId(u64::from(cseq)));
         let request = ClientRequest { context: &context, id, flow, target: &target, series, cseq };
         let former = [FORMER.to_owned()];
-        let what = Registering { username: "acct-1", contact: CONTACT, former: &former, expires_s, answers };
+        let what = Registering {
+            nonce_count: 1,
+            username: "acct-1",
+            contact: CONTACT,
+            former: &former,
+            expires_s,
+            answers,
+        };
         String::from_utf8(request.register(&what).to_vec()).expect("text")
     }
 
@@ -504,7 +517,8 @@ mod tests {
         let username = "line 7@ims.example";
         let contact = contact(&context, username, Transport::Udp, flow.local);
         let answers = Some((&challenge, "secret"));
-        let what = Registering { username, contact: &contact, former: &[], expires_s: 600, answers };
+        let what =
+            Registering { nonce_count: 1, username, contact: &contact, former: &[], expires_s: 600, answers };
         let text = String::from_utf8(request.register(&what).to_vec()).expect("text");
         assert_eq!(line(&text, "To"), "<sip:line%207%40ims.example@192.0.2.1>");
         assert!(line(&text, "From").starts_with("<sip:line%207%40ims.example@192.0.2.1>;tag="), "{text}");

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use siphasher::sip128::{Hasher128, SipHasher24};
-use trunk::{Bindings, Ours, Party, Resources, Transport};
+use trunk::{Bindings, Hop, Ours, Party, Resources, Transport, Trunk};
 
 use crate::id::{Epoch, HomeId};
 
@@ -68,6 +68,12 @@ impl Context {
     pub fn published(&self) -> Vec<IpAddr> {
         let bound = self.addresses.iter().map(|(_, at)| at.ip());
         bound.chain(self.advertise.as_ref().and_then(|shown| shown.parse().ok())).collect()
+    }
+
+    /// Whether a hop is a carrier's or our own, so that no call of `trunk` is delivered there.
+    pub(crate) fn is_reserved(&self, trunk: &Trunk, hop: Hop) -> bool {
+        self.addresses.contains(&(hop.transport, hop.address))
+            || self.resources.gate().is_carrier_address(trunk, hop.address.ip())
     }
 
     /// Why this home can't serve a party: it has no address of the region that the party's customers let in (`trunk.region`).

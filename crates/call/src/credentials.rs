@@ -2,12 +2,11 @@
 //! RFC 7616 §3.4, §3.6). A challenge of the INVITE is on record, so that a successor goes on with it; one that came later is
 //! not, and the carrier makes another.
 
-use auth::Ha1;
 use machine::museum::planted;
 use sip::{Framing, Message, Method, Name, Writer};
 use trunk::{Account, Party, Target};
 
-use crate::challenge::{AccountAt, ChallengedRequest, Used, push_counted};
+use crate::challenge::{AccountAt, ChallengedRequest, Used, push_counted, unsupported};
 use crate::identity::Identity;
 use crate::live::{CallRecord, Phase};
 use crate::message::Outgoing;
@@ -34,8 +33,12 @@ pub(crate) struct Vouched {
 impl Identity {
     /// What a caller hears instead of the callee's challenge, which it could answer only with a password that is none of
     /// its own: who asks, and what is wrong there.
-    pub fn unanswered(&self, callee: Option<&Party>) -> Answer {
+    pub fn unanswered(&self, callee: Option<&Party>, response: &Message<'_>) -> Answer {
         match callee {
+            Some(Party::Gateway { name }) if let Some(asked) = unsupported(response) => Answer::new(
+                403,
+                format!("account: gateway {name} asks for {asked}, which this node does not support"),
+            ),
             Some(Party::Gateway { name }) => reject::challenged(
                 &format!("gateway {name}"),
                 self.account(&AccountAt::first(name)).is_some(),
@@ -46,10 +49,10 @@ impl Identity {
     }
 
     /// As `unanswered`, of the peer of a side: header lines.
-    pub fn unanswered_lines(&self, side: Side) -> Vec<u8> {
+    pub fn unanswered_lines(&self, side: Side, response: &Message<'_>) -> Vec<u8> {
         let party = self.party_of(side);
         let mut lines = Vec::new();
-        self.push_warning(&mut Writer::lines(&mut lines), &self.unanswered(party));
+        self.push_warning(&mut Writer::lines(&mut lines), &self.unanswered(party, response));
         lines
     }
 
@@ -80,12 +83,12 @@ impl Identity {
         let Some(password) = account.password.open(&at.gateway, &account.username, &self.context.seal) else {
             return;
         };
-        let ha1 = Ha1::new(&account.username, &challenge.realm, &password);
+
         let parts: [&[u8]; 4] =
             [b"cnonce", &self.seed.to_be_bytes(), challenge.nonce.as_bytes(), &used.number.to_be_bytes()];
         let cnonce = format!("{:032x}", self.context.secret.digest(&parts));
         let asked = ChallengedRequest { method, uri, cnonce: &cnonce };
-        push_counted(writer, challenge, (&account.username, &ha1), &asked, used.count);
+        push_counted(writer, challenge, (&account.username, &password), &asked, used.count);
     }
 
     /// A request inside a dialog, with credentials where its peer has asked for them before.

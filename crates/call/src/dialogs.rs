@@ -382,7 +382,10 @@ impl Dialogs {
 
     /// Asks a peer whether it is still there.
     pub fn ask_presence(&mut self, now: Instant, identity: &Identity, queue: &mut Queue, side: Side) {
-        if queue.stage != Stage::Answered {
+        let is_asking =
+            |it: &Exchange| it.sent.as_ref().is_some_and(|sent| sent.side == side && !sent.client.is_final());
+        let is_probing = self.exchanges.iter().any(|it| it.kind.method() == Method::Options && is_asking(it));
+        if queue.stage != Stage::Answered || is_probing {
             return;
         }
         if let Some(sent) = self.send_in_dialog(now, identity, side, Method::Options, &mut Vec::new(), None) {
@@ -473,7 +476,18 @@ impl Dialogs {
             }
             _ => Client::Other(NonInviteClient::start(now, identity.times(), reliable, bytes.clone())),
         };
-        let again = Sent { side, flow, branch, cseq, bytes, client, body, ack: None, succeeded: false };
+        let again = Sent {
+            side,
+            flow,
+            branch,
+            cseq,
+            bytes,
+            client,
+            body,
+            ack: None,
+            succeeded: false,
+            again_at: None,
+        };
         self.exchanges.send_again(identity, queue, index, again);
         if self.legs.is_some() {
             self.keep_numbers(queue, side);

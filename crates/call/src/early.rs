@@ -207,3 +207,16 @@ pub(crate) fn callee_rseq(response: &Message<'_>) -> Option<u32> {
 fn chance_of(theirs: Option<u32>) -> u64 {
     theirs.map_or(0, |rseq| u64::from(rseq.saturating_sub(1)))
 }
+
+/// An 18x with SDP and without a To tag breaks RFC 3261 §8.2.6.2. It gets a tag, so that its early media reaches the caller.
+pub(crate) fn with_tag(message: OwnedMessage) -> OwnedMessage {
+    let view = message.view();
+    let lacks_tag = view.to_tag().is_ok_and(|tag| tag.is_none()) && description(&view).is_some();
+    let to = view.get(Name::To).filter(|_| lacks_tag && callee_rseq(&view).is_none());
+    let tagged = to.and_then(|to| {
+        let end = (to.as_ptr() as usize).checked_sub(message.bytes().as_ptr() as usize)? + to.len();
+        let (before, after) = message.bytes().split_at_checked(end)?;
+        OwnedMessage::parse([before, b";tag=untagged", after].concat().into(), sip::Framing::Datagram).ok()
+    });
+    tagged.unwrap_or(message)
+}

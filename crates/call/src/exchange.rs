@@ -160,6 +160,8 @@ pub(crate) struct Sent {
     pub ack: Option<Bytes>,
     /// A 2xx to a re-INVITE came.
     pub succeeded: bool,
+    /// When it is sent again, while it waits for its peer to open a connection.
+    pub again_at: Option<Instant>,
 }
 
 impl Sent {
@@ -264,7 +266,8 @@ impl Exchange {
         let server = asked.and_then(|asked| asked.server.poll_timeout());
         let ok = asked.and_then(|asked| asked.ok.as_ref()?.poll_timeout());
         let client = self.sent.as_ref().and_then(|sent| sent.client.poll_timeout());
-        server.into_iter().chain(ok).chain(client).min()
+        let again = self.sent.as_ref().and_then(|sent| sent.again_at);
+        server.into_iter().chain(ok).chain(client).chain(again).min()
     }
 
     /// Leaves the final answer behind for copies of the request that come when the call is gone.
@@ -481,7 +484,8 @@ impl Exchanges {
     pub fn unreachable(&mut self, now: Instant, identity: &Identity, queue: &mut Queue, flow: Flow) -> Fired {
         for sent in self.all.iter_mut().filter_map(|exchange| exchange.sent.as_mut()) {
             // By whichever port: without its connection, a peer is dialled where it listens.
-            if sent.flow.remote.ip() == flow.remote.ip() && sent.flow.transport == flow.transport {
+            let is_its = sent.flow.remote.ip() == flow.remote.ip() && sent.flow.transport == flow.transport;
+            if is_its && sent.again_at.is_none() {
                 sent.client.handle(now, ClientInput::TransportError);
             }
         }

@@ -35,6 +35,14 @@ pub struct Facts {
 const TAGS: char = '\u{1f}';
 
 impl Facts {
+    /// What stands for the presented number of a caller from outside who withholds it (RFC 3323 §4.1.1.3).
+    pub const WITHHELD: &str = "anonymous";
+
+    /// Whether the caller's number is not shown to the tenant that is called.
+    pub fn is_withheld(&self) -> bool {
+        self.presented.as_deref() == Some(Facts::WITHHELD)
+    }
+
     /// The tag headers of the caller and of whoever answered.
     pub fn tags(&self) -> (Option<&str>, Option<&str>) {
         match self.tag.as_deref().map(|both| (both, both.split_once(TAGS))) {

@@ -36,7 +36,7 @@ pub(crate) struct Identity {
     pub is_withheld: bool,
     /// How many attempts began.
     pub attempts: u16,
-    /// The Reason header that came with a BYE or CANCEL, for the far leg (RFC 3326).
+    /// The header lines of a BYE, or the Reason of a CANCEL (RFC 3326), for the far leg.
     pub bye_reason: Vec<u8>,
     /// What carriers have asked us to show.
     pub vouched: Vec<Vouched>,
@@ -168,6 +168,14 @@ impl Identity {
         let found = self.aims.iter().find(|it| it.said.as_ref() == Some(aim(dialog)));
         let found = found.and_then(|it| it.hop.as_deref().copied());
         self.heard_along(side, known).request(&self.context, &uri, found)
+    }
+
+    /// Whether the peer of a dialog can be reached only at the source of its messages, which come along `flow`.
+    pub fn is_behind_nat(&self, side: Side, dialog: &DialogState, flow: Flow) -> bool {
+        let Ok(uri) = Uri::parse(dialog.next_hop()) else { return false };
+        let found = self.aims.iter().find(|it| it.said.as_ref() == Some(aim(dialog)));
+        let said = uri.socket_address(0).or_else(|| Some(found?.hop.as_ref()?.address));
+        said.is_none_or(|said| self.heard_along(side, flow).is_behind_nat(said.ip()))
     }
 
     /// The way of the response to a request of a side that came by `flow`.

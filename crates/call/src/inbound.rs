@@ -1,18 +1,16 @@
 //! Messages inside the dialogs, and which part of the call they are for.
 
+use crate::deferred::Request;
 use bytes::Bytes;
 use dialog::{Answered, Meaning, Received, Reject};
 use machine::museum::planted;
 use machine::{Instant, Machine, WallTime};
-use sip::{Framing, Message, Method, OwnedMessage};
+use sip::{Message, Method, OwnedMessage};
 use transaction::{Answer2xx, ClientInput, ServerInput};
-use trunk::Party;
 
 use crate::attendant::Attendant;
 use crate::bridge::RequestOutcome;
 use crate::call::{Call, Hangup};
-use crate::challenge::{ANSWERS_MAX, AccountAt, is_stale, lines, topmost};
-use crate::credentials::Vouched;
 use crate::description::{described, description};
 use crate::dialogs::{BYE, Late, Wanted};
 use crate::early_offer::EarlyOffers;
@@ -23,6 +21,7 @@ use crate::ports::ranges;
 use crate::queue::{Stage, Waiting};
 use crate::record::{CallCommand, Change, Flow, Ports, Rehome, Side};
 use crate::reject::Answer;
+use crate::reproof::Reproof;
 use crate::route;
 use crate::setup::OkAgain;
 
@@ -32,7 +31,10 @@ impl Call {
         let Some(method) = view.method() else { return self.receive_response(now, wall, message, flow) };
         match method {
             Method::Invite if view.to_tag().ok().flatten().is_none() => self.invite_again(now),
-            Method::Cancel => self.receive_cancel(now, wall, message, flow),
+            Method::Cancel => {
+                self.flush_deferred(now, wall);
+                self.receive_cancel(now, wall, message, flow);
+            }
             Method::Ack => self.receive_ack(now, &message),
             _ => self.receive_request(now, wall, message, flow),
         }
@@ -150,6 +152,7 @@ impl Call {
             }
             self.pump_attempt(now, wall, None);
         }
+        self.moves().await_connection(now, flow);
         let mut fired = self.dialogs.exchanges.unreachable(now, &self.identity, &mut self.queue, flow);
         fired.silent.retain(|number| !self.dialogs.rehome_again(now, &mut self.queue, *number));
         self.exchanges_fired(now, wall, fired);
@@ -182,7 +185,7 @@ impl Call {
         self.dialogs.wanted.retain(|wanted| !is_late(wanted));
         if matches!(kind, Kind::Invite | Kind::Update) {
             let hangup = Hangup { from: None, ..Hangup::of(side, "no answer to a request") };
-            self.hang_up(now, wall, hangup);
+            self.peer_gone(now, wall, hangup, side);
         }
     }
 
@@ -208,6 +211,26 @@ impl Call {
         if self.dialogs.exchanges.repeat(now, &self.identity, &mut self.queue, key) {
             return;
         }
+        if view.method() == Some(Method::Bye) {
+            self.flush_deferred(now, wall);
+        }
+        let request = Request { message, flow, side, key };
+        if let Some(request) = self.deferred.keep(now, request, self.queue.stage, &self.dialogs) {
+            self.serve_request(now, wall, request);
+        }
+    }
+
+    /// Serves all requests that wait: what follows ends or cancels them.
+    fn flush_deferred(&mut self, now: Instant, wall: WallTime) {
+        while let Some(request) = self.deferred.take_next() {
+            self.serve_request(now, wall, request);
+        }
+    }
+
+    /// Gives a new request to its dialog.
+    pub(crate) fn serve_request(&mut self, now: Instant, wall: WallTime, request: Request) {
+        let Request { message, flow, side, key } = request;
+        let view = message.view();
         let has_sdp = description(&view).is_some();
         let draw = self.dialogs.draw(&self.identity);
         let Some(legs) = self.dialogs.legs.as_mut() else {
@@ -215,6 +238,10 @@ impl Call {
         };
         let received = legs.leg_mut(side).dialog.receive_request(&view, has_sdp, draw);
         let is_refused = received.is_err();
+        if !is_refused {
+            self.moves().follow_request(side, flow);
+            self.liveness.iter_mut().for_each(|it| it.received(side));
+        }
         let course = self.dialogs.course(&self.identity, &self.queue, &self.media, side, received, &view);
         let index = self.dialogs.exchanges.open(self.identity.times(), message, key, flow, side);
         self.dialogs.exchanges.keep_from_dialog(index, is_refused);
@@ -288,8 +315,7 @@ impl Call {
         status: u16,
         message: &OwnedMessage,
     ) {
-        let view = message.view();
-        let draw = self.dialogs.draw(&self.identity);
+        let (view, draw) = (message.view(), self.dialogs.draw(&self.identity));
         let Some(exchange) = self.dialogs.exchanges.get_mut(index) else { return };
         if self.dialogs.legs.is_none() && exchange.asked.is_some() {
             if self.early_offers(now, wall).answered(index, status, message) {
@@ -298,14 +324,20 @@ impl Call {
             return;
         }
         let Some(sent) = exchange.sent.as_mut() else { return };
-        let side = sent.side;
-        let has_sdp = description(&view).is_some();
+        let (side, has_sdp) = (sent.side, description(&view).is_some());
+        self.liveness.iter_mut().for_each(|it| it.answered(side, status));
         let legs = self.dialogs.legs.as_mut();
         let answered = legs.map(|legs| legs.leg_mut(side).dialog.receive_response(now, &view, has_sdp, draw));
         if status < 200 {
             if let Some(Ok(Answered::Provisional { reliable: Some(order) })) = answered {
-                let Call { identity, queue, dialogs, .. } = self;
-                dialogs.acknowledge_reinvite(now, identity, queue, index, order, message);
+                self.dialogs.acknowledge_reinvite(
+                    now,
+                    &self.identity,
+                    &mut self.queue,
+                    index,
+                    order,
+                    message,
+                );
             }
             return;
         }
@@ -318,15 +350,11 @@ impl Call {
         sent.succeeded |= exchange.kind == Kind::Invite && status < 300;
         let (kind, flow, ack) = (exchange.kind.clone(), sent.flow, sent.ack.clone());
         self.dialogs.exchanges.pump(&self.identity, &mut self.queue); // The ACK of a refusal goes first.
-        if self.prove(now, index, &view) {
+        if self.reproof().prove(now, index, &view) {
             return;
         }
         match answered {
-            Some(Ok(Answered::Repeated)) => {
-                if let Some(ack) = ack {
-                    self.queue.send(flow, ack);
-                }
-            }
+            Some(Ok(Answered::Repeated)) => ack.into_iter().for_each(|ack| self.queue.send(flow, ack)),
             Some(Ok(Answered::Success)) if session => {
                 let Call { identity, queue, media, dialogs, .. } = self;
                 dialogs.exchange_accepted(now, identity, queue, media, index, message);
@@ -337,7 +365,7 @@ impl Call {
             // To a PRACK of ours it says that no 18x waits for one (RFC 3262 §3).
             Some(Ok(Answered::Gone)) if kind != Kind::Bye && (session || kind != Kind::Prack) => {
                 self.dialogs.pass_back(now, &self.identity, &mut self.queue, index, message);
-                self.hang_up(now, wall, Hangup::of(side, "the dialog is gone"));
+                self.peer_gone(now, wall, Hangup::of(side, "the dialog is gone"), side);
             }
             Some(Ok(Answered::Refused))
                 if session && self.dialogs.refused_to_move(now, &mut self.queue, index, side, &view) => {}
@@ -347,81 +375,6 @@ impl Call {
         if kind.method() == Method::Info {
             // The next digit may have waited for this.
             self.dialogs.send_wanted(now, &mut self.identity, &mut self.queue, &mut self.media, side);
-        }
-    }
-
-    /// A request inside a dialog was challenged: it goes out again with credentials, if it may (§22.2, §22.3). Gives
-    /// whether it does; whoever asked for it need not know.
-    fn prove(&mut self, now: Instant, index: usize, response: &Message<'_>) -> bool {
-        response.status().and_then(lines).is_some() && self.prove_again(now, index, response).is_some()
-    }
-
-    fn prove_again(&mut self, now: Instant, index: usize, response: &Message<'_>) -> Option<()> {
-        let (challenges, by_proxy) = lines(response.status()?)?;
-        let exchange = self.dialogs.exchanges.get(index).filter(|exchange| exchange.kind != Kind::Cancel)?;
-        let (number, sent) = (exchange.number, exchange.sent.as_ref()?);
-        let (side, bytes, former) = (sent.side, sent.bytes.clone(), sent.cseq);
-        let has_body = !sent.body.is_empty();
-        let call_id = response.call_id().ok()?;
-        let at = self.identity.vouched.iter().position(|known| *known.call_id == *call_id);
-        let known = at.and_then(|at| self.identity.vouched.get(at));
-        let account = match known {
-            Some(known) => known.account.clone(),
-            None => {
-                self.account_at(side, call_id).or_else(|| self.abandoned.account(&self.identity, call_id))?
-            }
-        };
-        self.identity.account(&account)?;
-        let realm = known.map(|known| known.challenge.realm.as_str());
-        let challenge = topmost(response, challenges, by_proxy, realm)?;
-        // A nonce that served another request may have had its time, whatever the carrier says of it. But the same request,
-        // asked again in spite of an answer, is refused, unless only its nonce was too old (RFC 7616 §3.3).
-        let before = known.map_or(0, |known| if known.asked.0 == number { known.asked.1 } else { 0 });
-        if before > 0 && !is_stale(response, challenges) || before >= ANSWERS_MAX {
-            return None;
-        }
-        let cseq = match self.dialogs.dialog_of(side, response) {
-            Some(dialog) => dialog.take_cseq().ok()?,
-            // A dialog that was ended as it began: its BYE is all that there is.
-            None => former + 1,
-        };
-        if side == Side::Egress && self.dialogs.legs.is_none() {
-            self.dialogs.spent = self.dialogs.spent.max(cseq);
-        }
-        let asked = (number, before + 1);
-        match at.and_then(|at| self.identity.vouched.get_mut(at)) {
-            Some(known) if known.challenge.nonce == challenge.nonce => known.asked = asked,
-            Some(known) => (known.challenge, known.since, known.asked) = (challenge, cseq, asked),
-            None => {
-                let call_id = call_id.into();
-                let vouched = Vouched { call_id, account, challenge, since: cseq, invite: None, asked };
-                self.identity.vouched.push(vouched);
-            }
-        }
-        let request = Message::parse(&bytes, Framing::Datagram).ok()?;
-        let method = request.method()?;
-        if let Some(dialog) = self.dialogs.dialog_of(side, response) {
-            dialog.sent_request(method, cseq, has_body);
-        }
-        self.dialogs.send_again(now, &self.identity, &mut self.queue, index, &request, cseq);
-        Some(())
-    }
-
-    /// With which account the far end of a dialog of this call knows us.
-    fn account_at(&self, side: Side, call_id: &[u8]) -> Option<AccountAt> {
-        let invitation = self.setup.invitation.as_ref().filter(|_| side == Side::Egress);
-        let series = invitation.and_then(|invitation| invitation.series);
-        let of_attempt = series.map(|(_, first)| self.identity.egress_call_id(first));
-        let of_leg = self.dialogs.legs.as_ref().map(|legs| legs.leg(side).dialog.state().call_id.as_bytes());
-        if of_leg != Some(call_id) && of_attempt.is_none_or(|own| own != *call_id) {
-            return None;
-        }
-        let targets =
-            invitation.and_then(|invitation| invitation.admit.as_ref()).map(|admit| &admit.plan.targets);
-        let asked = targets.zip(series).and_then(|(targets, (target, _))| targets.get(usize::from(target)));
-        match if side == Side::Ingress { &self.identity.party } else { self.identity.callee.as_ref()? } {
-            Party::Gateway { name } => asked.and_then(AccountAt::of).or_else(|| Some(AccountAt::first(name))),
-            Party::Trunk { .. } => None,
         }
     }
 
@@ -479,6 +432,7 @@ impl Call {
             legs.leg(side).dialog.write_session_answer(&mut extra);
         }
         let view = message.view();
+        extra.extend(self.identity.bridged_lines(&view, side));
         let reply = Reply {
             status: view.status().unwrap_or(200),
             reason: view.reason_phrase(),
@@ -618,6 +572,11 @@ impl Call {
         if let Some((answer, flow)) = answer.map(|answer| *answer) {
             self.answered(now, wall, answer, flow);
         }
+    }
+
+    fn reproof(&mut self) -> Reproof<'_> {
+        let Call { identity, queue, dialogs, setup, abandoned, .. } = self;
+        Reproof { identity, queue, dialogs, setup, abandoned }
     }
 
     /// Offers before the answer.

@@ -84,8 +84,17 @@ pub enum Input {
     PeerLocated(Arc<str>, Vec<Hop>),
     /// An operator, or a node that drains, ends the call.
     Hangup(&'static str),
-    /// The relay latched onto the address that a peer really sends from.
-    Latched(Side, SocketAddr),
+    /// The relay latched onto the address that a peer really sends a stream from.
+    Latched(Side, u8, SocketAddr),
+    /// The answer to `RelayChange::Count`.
+    Counted {
+        /// Whether media of the caller has arrived at this node.
+        ingress: bool,
+        /// The same of the callee.
+        egress: bool,
+    },
+    /// No majority can be reached, and the call goes on at this node's own address: nothing will be committed for now.
+    CutOff,
     /// One direction has been silent: nothing came from this side.
     Silent(Side),
     /// The relay asks that this be recorded.
@@ -167,6 +176,8 @@ pub enum RelayChange {
     Speak(u8, Option<Box<Speech>>),
     /// The peer of this side typed a digit, for so many milliseconds, and said so by INFO: the far side gets it on this stream.
     Press(u8, Side, char, u16),
+    /// Say which peers have sent media, as `Input::Counted`.
+    Count,
     /// Remove all entries, free the ports, and report the quality as `Input::Quality`, at once.
     Remove,
 }

@@ -18,6 +18,8 @@ pub(crate) struct Leg {
     pub flow: Flow,
     /// Our address as the peer knows it; another than the flow's until a re-INVITE has told it.
     pub known_at: SocketAddr,
+    /// Whether the peer is where its account is registered, and moves with that registration.
+    pub is_at_binding: bool,
 }
 
 impl Leg {

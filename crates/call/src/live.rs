@@ -13,7 +13,7 @@ use trunk::{Name, Party, Plan, Redirected, Slot, Target};
 
 use crate::id::{CallId, Epoch, HomeId};
 use crate::record::{
-    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, IvrState, LegState, Mark, Progress, Side,
+    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, IvrState, LegState, Mark, Progress, Side, Update,
 };
 
 /// How far a call has come.
@@ -181,20 +181,7 @@ impl CallRecord {
                 }
             }
             Change::Update(_) if planted("update-forgotten") => {}
-            Change::Update(update) => {
-                if let Phase::Answered { confirm, .. } = &mut self.phase {
-                    let (near, far) = match update.side {
-                        Side::Ingress => (&mut confirm.ingress, &mut confirm.egress),
-                        Side::Egress => (&mut confirm.egress, &mut confirm.ingress),
-                    };
-                    replace(near, &update.leg);
-                    *self.moments.leg(update.side) = at;
-                    if let Some(leg) = &update.far {
-                        replace(far, leg);
-                        *self.moments.leg(update.side.other()) = at;
-                    }
-                }
-            }
+            Change::Update(update) => self.take_update(update, at),
             Change::Advance(side, reserved_to) => self.take_advance(*side, *reserved_to),
             Change::Rehome(rehome) => {
                 let admit = Arc::make_mut(&mut self.admit);
@@ -204,13 +191,19 @@ impl CallRecord {
             Change::Mark(mark) => mark.note(&mut self.marks),
             Change::Ivr(ivr) => self.ivr = Some(Box::new(IvrState { since: at, ..IvrState::clone(ivr) })),
             Change::Tagged(tag) => Arc::make_mut(&mut self.admit).facts.answered_with(tag),
+            Change::Moved(side, remote) => {
+                self.leg(*side).into_iter().for_each(|leg| leg.flow.remote = *remote)
+            }
+            Change::Latched(side, latched) => {
+                self.leg(*side).into_iter().for_each(|leg| leg.latched = *latched)
+            }
             // The record goes away with the End; the CDR is made from it beforehand.
             Change::End(_) => {}
         }
     }
 
     /// Whether a flow has answered the caller, and nobody else has taken the call.
-    pub(crate) fn is_in_flow(&self) -> bool {
+    pub fn is_in_flow(&self) -> bool {
         matches!(&self.phase, Phase::Answered { confirm, .. } if confirm.egress.flow.is_ours())
     }
 
@@ -256,13 +249,7 @@ impl CallRecord {
 
     /// The trunks whose rate windows count a call that is forwarded to `target`, and have not counted this one yet.
     pub fn uncounted<'a>(&self, target: &'a Target) -> impl Iterator<Item = &'a Name> {
-        let forwarded = |by: &'a Option<Box<Redirected>>| by.as_ref()?.forwarded.as_ref();
-        let tried = |name: &Name| {
-            let mut before = self.attempts.iter().filter_map(|it| it.redirected.as_ref()?.forwarded.as_ref());
-            before.any(|forwarded| forwarded.windows.contains(name))
-        };
-        let windows = forwarded(&target.redirected).map_or(&[][..], |forwarded| &forwarded.windows);
-        windows.iter().filter(move |name| !self.admit.plan.windows.contains(name) && !tried(name))
+        uncounted(&self.admit.plan, &self.attempts, target)
     }
 
     /// The slots that the call would hold on `target` of its plan.
@@ -298,6 +285,20 @@ impl CallRecord {
         self.start_attempt(target, attempt.ended.at);
         if let Phase::Ringing { early, .. } = &mut self.phase {
             early.clear();
+        }
+    }
+
+    fn leg(&mut self, side: Side) -> Option<&mut LegState> {
+        let Phase::Answered { confirm, .. } = &mut self.phase else { return None };
+        Some(if side == Side::Ingress { &mut confirm.ingress } else { &mut confirm.egress })
+    }
+
+    fn take_update(&mut self, update: &Update, at: ClusterTime) {
+        for (side, new) in [(update.side, Some(&update.leg)), (update.side.other(), update.far.as_ref())] {
+            if let (Some(leg), Some(new)) = (self.leg(side), new) {
+                replace(leg, new);
+                *self.moments.leg(side) = at;
+            }
         }
     }
 
@@ -389,4 +390,13 @@ fn replace(leg: &mut LegState, update: &LegState) {
     let reserved_to = leg.dialog.cseq.reserved_to();
     *leg = update.clone();
     leg.dialog.cseq.reserve(reserved_to);
+}
+
+/// As [`CallRecord::uncounted`], of a call with this plan and these attempts.
+pub fn uncounted<'a>(plan: &Plan, attempts: &[Tried], target: &'a Target) -> impl Iterator<Item = &'a Name> {
+    let is_counted = move |name: &Name| {
+        let mut before = attempts.iter().filter_map(|it| it.redirected.as_ref()?.forwarded.as_ref());
+        plan.windows.contains(name) || before.any(|forwarded| forwarded.windows.contains(name))
+    };
+    target.forwarded().into_iter().flat_map(|by| &by.windows).filter(move |name| !is_counted(name))
 }

@@ -1,5 +1,6 @@
 //! Session descriptions as they pass (RFC 3264), and what the relay is told of them.
 
+use crate::latch::{self, Latch};
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use crate::ports::{STREAMS_MAX, ranges};
 use crate::queue::{Queue, Stage, Waiting};
 use crate::record::{CallCommand, Change, Confirm, Flow, LegQuality, LegState, Mark, Ports, Rehome, Side};
 use crate::reject::{self, Answer};
+use crate::sdp_lines::{has_fax, lines_of_media, o_address, o_version, under_version};
 use crate::security::{Said, is_secured_as};
 use crate::sides::Sides;
 
@@ -66,6 +68,8 @@ pub(crate) struct Media {
     pub resumed: bool,
     /// Whether the relay converts digits.
     pub converts: bool,
+    /// Where the peers send from; absent where neither is behind NAT.
+    pub latches: Option<Box<Sides<Latch>>>,
 }
 
 /// What a side's peer and we have last told each other of media.
@@ -75,7 +79,7 @@ pub(crate) struct Described {
     pub ours: Bytes,
     /// The session description that the peer last gave.
     pub theirs: Bytes,
-    /// Where its RTP was found to come from.
+    /// Where its RTP was found to come from, as far as that is recorded.
     pub latched: Option<SocketAddr>,
 }
 
@@ -110,6 +114,9 @@ impl Media {
         };
         let Confirm { ingress, egress, .. } = confirm;
         self.asks_offer = confirm.delayed_offer;
+        let latches =
+            Sides { ingress: Latch::restored(ingress.latched), egress: Latch::restored(egress.latched) };
+        self.latches = ingress.latched.or(egress.latched).map(|_| Box::new(latches));
         self.versions =
             Sides { ingress: o_version(&ingress.local_sdp), egress: o_version(&egress.local_sdp) };
         self.origins = Sides { ingress: o_address(&ingress.local_sdp), egress: o_address(&egress.local_sdp) };
@@ -223,7 +230,9 @@ impl Media {
             Some(_) => Events::of(identity, to, &session, said, || self.events_told(to).flatten()),
             None => Events::AsTheyAre,
         };
-        let is_same = |ours: &Bytes| is_secured_as(ours, &security) && events.are_in(body, ours);
+        let is_same = |ours: &Bytes| {
+            is_secured_as(ours, &security) && events.are_in(body, ours) && stands_for(ours, &session)
+        };
         if let Some(same) = self.described_before(to, body).filter(is_same) {
             return Ok(same);
         }
@@ -334,11 +343,16 @@ impl Media {
         let Some(ports) = self.ports.as_ref().filter(|_| !self.released) else { return };
         self.converts = false;
         let (near, far) = (Session::parse(theirs.ingress).ok(), Session::parse(theirs.egress).ok());
+        let mut is_first = true;
         for (index, (in_port, out_port)) in ports.ingress.iter().zip(&ports.egress).enumerate() {
-            let (a, b) = (media_facts(near.as_ref(), index), media_facts(far.as_ref(), index));
+            let (a, b) = (
+                media_facts(near.as_ref(), index, flows.ingress),
+                media_facts(far.as_ref(), index, flows.egress),
+            );
             // A stream that is over is silent, and may be.
-            let facts = b.or(a).or_else(|| self.installed.then_some((None, Direction::Inactive, true, 8000)));
-            let Some((_, _, is_rtp, clock_rate)) = facts else { continue };
+            let facts =
+                b.or(a).or_else(|| self.installed.then_some((None, Direction::Inactive, true, 8000, false)));
+            let Some((_, _, is_rtp, clock_rate, _)) = facts else { continue };
             let is_over = near.is_some() && far.is_some() && (a.is_none() || b.is_none());
             let kind = if is_rtp { RelayKind::Rtp { clock_rate } } else { RelayKind::Datagrams };
             let side = |port: u16, party: Option<&trunk::Party>, flow: &Flow, media: Option<MediaFacts>| {
@@ -350,7 +364,7 @@ impl Media {
             let silence = identity.silence().filter(|_| answered && is_rtp && !is_over);
             let streams = (media(&near, index), media(&far, index));
             let digits = conversion(identity, streams, |side| self.events_told(side));
-            let entry = RelayEntry {
+            let mut entry = RelayEntry {
                 kind,
                 ingress: SideConfig {
                     keys: keys(Side::Ingress, near.as_ref()),
@@ -369,8 +383,12 @@ impl Media {
             self.installed = true;
             self.converts |= entry.digits.is_some();
             let index = u8::try_from(index).unwrap_or(u8::MAX);
+            if !is_over && std::mem::take(&mut is_first) {
+                latch::signal(&mut self.latches, index, &mut entry);
+            }
             queue.outputs.push_back(Output::Relay(RelayChange::Set(index, Box::new(entry))));
         }
+        self.record_latches(identity, queue);
     }
 
     /// Whether it has ports, and has not given them back.
@@ -387,12 +405,57 @@ impl Media {
     }
 
     /// The relay found out where a side really sends from.
-    pub fn latched(&mut self, queue: &mut Queue, side: Side, address: SocketAddr) {
-        if let Some(agreed) = self.agreed.as_mut() {
-            agreed.of_mut(side).latched = Some(address);
-        }
+    pub fn latched(
+        &mut self,
+        identity: &Identity,
+        queue: &mut Queue,
+        side: Side,
+        stream: u8,
+        address: SocketAddr,
+    ) {
+        self.latches.iter_mut().for_each(|it| it.of_mut(side).learn(stream, address));
+        self.record_latches(identity, queue);
         if queue.stage == Stage::Answered {
             queue.note("latched");
+        }
+    }
+
+    /// Commits what the relay has learned: a peer that only receives would not tell a successor.
+    fn record_latches(&mut self, identity: &Identity, queue: &mut Queue) {
+        let (Some(latches), Some(agreed)) = (&self.latches, &mut self.agreed) else { return };
+        for side in [Side::Ingress, Side::Egress] {
+            let (learned, recorded) = (latches.of(side).learned(), &mut agreed.of_mut(side).latched);
+            if learned != *recorded
+                && queue.stage == Stage::Answered
+                && identity.context.bindings.records_moves()
+            {
+                *recorded = learned;
+                queue.lazy(Change::Latched(side, learned));
+            }
+        }
+    }
+
+    /// Whether a side's peer should be sending media to the relay.
+    pub fn is_expected_from(&self, side: Side) -> bool {
+        let sends = |it: &sdp::Media<'_>| it.is_active() && it.direction().sends();
+        self.holds_ports() && Session::parse(&self.theirs(side)).is_ok_and(|it| it.media().iter().any(sends))
+    }
+
+    /// The answer to an offer that the far side accepted without a usable description: by what it said `before`, where that
+    /// fits, else with all that was offered.
+    pub fn assumed_answer(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        offer: &Bytes,
+        before: &Bytes,
+    ) -> Result<Bytes, Answer> {
+        let is_active =
+            |it: &Bytes| Session::parse(it).is_ok_and(|it| it.media().iter().any(sdp::Media::is_active));
+        match self.own_answer(identity, to, offer, before) {
+            Ok(answer) if is_active(&answer) => Ok(answer),
+            _ if self.ports.is_some() => self.own_answer(identity, to, offer, &[]),
+            _ => self.describe(identity, to, before, Said::Answer(offer)),
         }
     }
 
@@ -605,13 +668,31 @@ impl Media {
     }
 }
 
-type MediaFacts = (Option<sdp::Endpoint>, sdp::Direction, bool, u32);
+/// Whether a description of ours has the streams of the far side's: an assumed answer need not.
+fn stands_for(ours: &[u8], theirs: &Session<'_>) -> bool {
+    let Ok(ours) = Session::parse(ours) else { return true };
+    ours.media().iter().zip(theirs.media()).filter(|(ours, _)| ours.is_active()).all(|(ours, theirs)| {
+        let has_codec = ours.payloads().next().is_none_or(|first| theirs.payloads().any(|it| it == first));
+        (ours.kind(), ours.direction()) == (theirs.kind(), theirs.direction()) && has_codec
+    })
+}
+
+/// Where a stream is wanted, its direction, whether it is RTP, its clock rate, and whether its address is a guess.
+type MediaFacts = (Option<sdp::Endpoint>, sdp::Direction, bool, u32, bool);
 
 /// What the relay needs to know of one stream of a description, if it is in use.
-fn media_facts(session: Option<&Session<'_>>, index: usize) -> Option<MediaFacts> {
+fn media_facts(session: Option<&Session<'_>>, index: usize, flow: Flow) -> Option<MediaFacts> {
     let media = session?.media().get(index).filter(|media| media.is_active())?;
     let clock_rate = media.codec().map_or(8000, |codec| codec.clock_rate);
-    Some((media.endpoint(), media.direction(), media.transport().is_rtp(), clock_rate))
+    // A host name (RFC 4566 §5.7) stands for the address of the peer's signalling.
+    let named = media.named_endpoint(flow.remote.ip());
+    Some((
+        media.endpoint().or(named),
+        media.direction(),
+        media.transport().is_rtp(),
+        clock_rate,
+        named.is_some(),
+    ))
 }
 
 /// One stream of a description.
@@ -636,7 +717,8 @@ fn side_config(
     let endpoint = media.and_then(|(endpoint, ..)| endpoint);
     let direction = media.map(|(_, direction, ..)| direction);
     // Latching only where the description and the signalling differ, and only to the signalling's address (I-37).
-    let differs = endpoint.is_some_and(|endpoint| endpoint.rtp.ip() != signalled_from);
+    let differs = media.is_some_and(|(.., is_guess)| is_guess)
+        || endpoint.is_some_and(|endpoint| endpoint.rtp.ip() != signalled_from);
     let latch = match nat {
         Nat::Never => None,
         Nat::Always => Some(signalled_from),
@@ -646,57 +728,11 @@ fn side_config(
         local: SocketAddr::new(ours, port),
         remote: endpoint.map(|endpoint| RelayRemote { rtp: endpoint.rtp, rtcp: endpoint.rtcp }),
         latch,
+        learned: None,
         sends: direction.is_some_and(sdp::Direction::sends),
         receives: direction.is_none_or(sdp::Direction::receives),
         keys: None,
     }
-}
-
-/// The version in the `o=` line of a description of ours.
-fn o_version(body: &[u8]) -> u64 {
-    let version =
-        || std::str::from_utf8(origin(body)?.split(|byte| *byte == b' ').nth(2)?).ok()?.parse().ok();
-    version().unwrap_or(0)
-}
-
-/// A description of ours under another version.
-fn under_version(body: &Bytes, version: u64) -> Bytes {
-    let is_third = |(number, _): &(usize, &[u8])| *number == 2;
-    let version = version.to_string();
-    let renumbered = |line: &[u8]| {
-        let fields = line.split(|byte| *byte == b' ').enumerate();
-        let fields = fields.map(|field| if is_third(&field) { version.as_bytes() } else { field.1 });
-        fields.collect::<Vec<_>>().join(&b' ')
-    };
-    let lines = body.split(|byte| *byte == b'\n');
-    let lines = lines.map(|line| if line.starts_with(b"o=") { renumbered(line) } else { line.to_vec() });
-    lines.collect::<Vec<_>>().join(&b'\n').into()
-}
-
-/// The address in the `o=` line of a description of ours.
-pub(crate) fn o_address(body: &[u8]) -> Option<IpAddr> {
-    std::str::from_utf8(origin(body)?.rsplit(|byte| *byte == b' ').next()?).ok()?.trim_end().parse().ok()
-}
-
-/// The `o=` line of a description of ours.
-fn origin(body: &[u8]) -> Option<&[u8]> {
-    body.split(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(b"o="))
-}
-
-/// The address in the first `c=` line of a description.
-pub(crate) fn c_address(body: &[u8]) -> Option<IpAddr> {
-    let line = body.split(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(b"c=IN IP"))?;
-    std::str::from_utf8(line.get(2..)?).ok()?.trim_end().parse().ok()
-}
-
-/// Whether a description speaks of fax by T.38.
-fn has_fax(body: &[u8]) -> bool {
-    body.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"m=image"))
-}
-
-/// How many lines speak of a stream.
-fn lines_of_media(body: &[u8]) -> usize {
-    body.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"m=")).count()
 }
 
 /// Whether a description names these ports of this address. One that can't be read is nobody's to move.

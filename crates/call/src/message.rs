@@ -452,7 +452,9 @@ impl Identity {
         let branch = route::branch(&self.context.secret, self.id, &parts);
         let via = self.via_value(&flow, &branch);
         let targets = matches!(method, Method::Invite | Method::Update);
-        let contact = targets.then(|| self.contact_value(&flow, state.secure));
+        // RFC 3515 §2, RFC 6665 §4.1.3.
+        let has_contact = targets || matches!(method, Method::Refer | Method::Notify);
+        let contact = has_contact.then(|| self.contact_value(&flow, state.secure));
         let length = 384 + extra.len() + body.map_or(0, |body| body.bytes.len());
         let mut out = Vec::with_capacity(length);
         let contact = contact.as_deref();
@@ -464,7 +466,7 @@ impl Identity {
             Method::Invite => Client::Invite(InviteClient::start(now, self.times(), reliable, bytes.clone())),
             _ => Client::Other(NonInviteClient::start(now, self.times(), reliable, bytes.clone())),
         };
-        Sent { side, flow, branch, cseq, bytes, client, body, ack: None, succeeded: false }
+        Sent { side, flow, branch, cseq, bytes, client, body, ack: None, succeeded: false, again_at: None }
     }
 
     /// Writes the ACK of a 2xx in a dialog. Gives where it goes, too.
@@ -492,7 +494,7 @@ impl Identity {
 /// The URI of whom a target's call is for. A redirect changes where a request goes, and not that (RFC 3261 §8.1.3.4); a
 /// forwarded call is another.
 pub(crate) fn whom(target: &Target) -> &str {
-    let redirected = target.redirected.as_ref().filter(|redirected| redirected.forwarded.is_none());
+    let redirected = target.redirected.as_ref().filter(|redirected| redirected.is_contact());
     redirected.map_or(&target.uri, |redirected| &redirected.server)
 }
 

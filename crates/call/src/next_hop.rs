@@ -13,8 +13,8 @@ use trunk::{Hop, Party, Resources, Target, Transport, Wanted, Word as _};
 use crate::admission::settings;
 use crate::context::Context;
 use crate::description::description;
-use crate::media::c_address;
 use crate::record::Flow;
+use crate::sdp_lines::c_address;
 
 /// What we know of a peer by ourselves.
 #[derive(Clone, Copy, Debug)]
@@ -81,7 +81,7 @@ impl Heard {
 
     /// Exception: whoever is behind NAT is where it was heard, not where it says. By itself that is a peer that names an
     /// address which it does not send from, and which can't be reached from where it was heard.
-    fn is_behind_nat(self, said: IpAddr) -> bool {
+    pub(crate) fn is_behind_nat(self, said: IpAddr) -> bool {
         let (said, seen) = (said.to_canonical(), self.flow.remote.ip().to_canonical());
         match self.nat {
             Nat::Always => true,

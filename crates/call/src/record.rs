@@ -137,13 +137,17 @@ pub struct Admit {
 }
 
 impl Admit {
-    /// The trunk that the call is billed on, and its account: the caller's, or the first that is called.
+    /// The trunk that the call is billed on, and its account: the caller's, or the first that is called or forwards it.
     pub fn billed_on(&self) -> Option<(&Name, Option<u8>)> {
-        let called = self.plan.targets.first().map(|target| &target.party);
-        std::iter::once(&self.party).chain(called).find_map(|party| match party {
-            Party::Trunk { name, account } => Some((name, *account)),
-            Party::Gateway { .. } => None,
-        })
+        let first = self.plan.targets.first();
+        let trunk =
+            std::iter::once(&self.party).chain(first.map(|target| &target.party)).find_map(
+                |party| match party {
+                    Party::Trunk { name, account } => Some((name, *account)),
+                    Party::Gateway { .. } => None,
+                },
+            );
+        trunk.or_else(|| Some((&first?.forwarded()?.trunk, None)))
     }
 }
 
@@ -414,6 +418,10 @@ pub enum Change {
     Ivr(Box<IvrState>),
     /// The tag header of whoever answers. Since version 6.
     Tagged(String),
+    /// A peer behind NAT is at this address now. Since version 14.
+    Moved(Side, SocketAddr),
+    /// Where a peer's media comes from, if not from the address in its SDP. Since version 14.
+    Latched(Side, Option<SocketAddr>),
 }
 
 /// What a call proposes.
@@ -437,9 +445,13 @@ impl CallCommand {
                 Change::Advance(..) | Change::Rehome(_) => true,
                 Change::Progress(progress) => progress.rseq.is_some(),
                 Change::Acked(sdp) => sdp.is_some(),
-                Change::Update(_) | Change::End(_) | Change::Mark(_) | Change::Ivr(_) | Change::Tagged(_) => {
-                    false
-                }
+                Change::Moved(..)
+                | Change::Latched(..)
+                | Change::Update(_)
+                | Change::End(_)
+                | Change::Mark(_)
+                | Change::Ivr(_)
+                | Change::Tagged(_) => false,
             },
         }
     }

@@ -226,6 +226,7 @@ impl Dialogs {
             dialog: Dialog::restore(now, state.dialog.clone(), settings, session_left(state, time.since(at))),
             flow: identity.leg_flow(state),
             known_at: state.flow.local,
+            is_at_binding: false,
         };
         let mut legs = Legs {
             ingress: leg(&confirm.ingress, caller_settings, record.moments.ingress),

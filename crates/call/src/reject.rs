@@ -114,6 +114,10 @@ pub fn limited(limited: &Limited, resources: &Resources, plan: &Plan) -> Answer 
         LimitedBy::Hour => window("hour", scope, *limit),
         LimitedBy::Day => window("day", scope, *limit),
         LimitedBy::Week => window("week", scope, *limit),
+        // The balance of a tenant that forwards the call is not the caller's business.
+        LimitedBy::Credit if plan.tenant.as_ref() != Some(scope) => {
+            Answer::new(480, "the call can't be forwarded").cause(20)
+        }
         LimitedBy::Credit => {
             Answer::new(402, format!("tenant.credit: {scope} has no money left for this call")).cause(21)
         }
@@ -338,7 +342,9 @@ mod tests {
     fn who_has_no_money_hears_402() {
         let over = |kind| {
             let hit = Limited { kind, scope: name("t"), limit: 0, egress: false, retry_after_s: 0 };
-            limited(&hit, &Resources::default(), &plan())
+            // Where another tenant forwards the call, its balance is not named.
+            assert!(kind != LimitedBy::Credit || limited(&hit, &Resources::default(), &plan()).status == 480);
+            limited(&hit, &Resources::default(), &Plan { tenant: Some(name("t")), ..plan() })
         };
         assert_eq!((over(LimitedBy::Credit).status, over(LimitedBy::Credit).retry_after_s), (402, None));
         assert_eq!(over(LimitedBy::Unpriced).status, 403);

@@ -15,7 +15,7 @@ use crate::attendant::Attendant;
 use crate::call::{Call, Ending, Hangup};
 use crate::description::description;
 use crate::dialogs::Late;
-use crate::early::callee_rseq;
+use crate::early::{callee_rseq, with_tag};
 use crate::exchange::Kind;
 use crate::io::Event;
 use crate::message::reason_lines;
@@ -142,9 +142,9 @@ impl Call {
             }
             None => {
                 let verdict = match response {
-                    Some(_) if matches!(status, 401 | 407) => {
-                        Verdict::Ours(self.identity.unanswered(self.identity.callee.as_ref()))
-                    }
+                    Some(message) if matches!(status, 401 | 407) => Verdict::Ours(
+                        self.identity.unanswered(self.identity.callee.as_ref(), &message.view()),
+                    ),
                     Some(message) if !(300..400).contains(&status) => Verdict::Theirs(message),
                     _ => Verdict::Ours(reject::unreached(status)),
                 };
@@ -161,8 +161,7 @@ impl Call {
 
     /// The last attempt ended otherwise than the call: recorded as one that asks for no further target.
     fn note_end(&mut self, number: u16, ended: AttemptEnd) {
-        let onward = Vec::new();
-        let (session_expires, challenge) = (None, None);
+        let (session_expires, challenge, onward) = (None, None, Vec::new());
         let last =
             Attempt { number: number + 1, from_target: u16::MAX, ended, session_expires, challenge, onward };
         self.queue.lazy(Change::Attempt(last));
@@ -174,6 +173,7 @@ impl Call {
         if planted("invite-before-attempt") && matches!(outcome, Outcome::Target(_)) {
             return;
         }
+        let was_redirected = self.setup.attempt().is_some_and(AttemptLeg::was_redirected);
         self.leave_attempt(now);
         if let Some(invitation) =
             self.setup.invitation.as_mut().filter(|_| matches!(outcome, Outcome::Target(_)))
@@ -191,7 +191,7 @@ impl Call {
             }
             Outcome::Target(target) => self.start_attempt(now, wall, target),
             // What it came with it holds already: the trunk that would have forwarded it is full.
-            Outcome::Limited(limited) if !limited.egress => {
+            Outcome::Limited(limited) if was_redirected && !limited.egress => {
                 self.queue.note("redirect-unauthorized");
                 self.conclude(now, wall, Verdict::Ours(reject::unreached(302)), HangupBy::Callee);
             }
@@ -252,7 +252,16 @@ impl Call {
                 false
             }
         };
-        let invite = AbandonedInvite { client, flow, branch, invite, cancel, answered, account };
+        let invite = AbandonedInvite {
+            client,
+            flow,
+            branch,
+            invite,
+            cancel,
+            answered,
+            is_last: setup.is_cancelled(),
+            account,
+        };
         abandoned.push(now, identity, queue, invite);
     }
 
@@ -338,7 +347,7 @@ impl Call {
         self.queue.timers.clear(CallTimer::NoResponse);
         match status {
             100 => {}
-            101..200 => self.progress(now, wall, status, &message, flow),
+            101..200 => self.progress(now, wall, status, &with_tag(message), flow),
             200..300 => self.answered(now, wall, message, flow),
             _ => {
                 if let (503, Ok(Some(seconds))) = (status, message.view().retry_after()) {
@@ -768,9 +777,8 @@ impl Call {
         else {
             return false;
         };
-        let hangup = Hangup::ours("no quorum");
         self.hangup_wanted = None;
-        self.conclude(now, wall, verdict, hangup.by);
+        self.conclude(now, wall, verdict, HangupBy::System);
         true
     }
 

@@ -239,7 +239,10 @@ impl Setup {
         invitation.takes_100rel = identity.takes_100rel();
         invitation.admit = Some(record.admit.clone());
         if let Some(admit) = invitation.admit.as_mut().filter(|_| planted("redirect-forgotten")) {
-            Arc::make_mut(admit).plan.targets.retain(|target| target.redirected.is_none());
+            Arc::make_mut(admit)
+                .plan
+                .targets
+                .retain(|target| target.redirected.as_ref().is_none_or(|it| !it.is_by_response()));
         }
         invitation.progressed = record.ringing_at.is_some();
         invitation.session_expires = record.session_expires;
@@ -379,6 +382,7 @@ impl Setup {
             body: Bytes::new(),
             ack: None,
             succeeded: false,
+            again_at: None,
         };
         dialogs.exchanges.open_own(identity, queue, Kind::Cancel, sent);
         Some(())
@@ -439,7 +443,7 @@ impl Setup {
         let caller = if to_callee == caller { to_callee.clone() } else { Bytes::copy_from_slice(&caller) };
         // An answer in the callee's ACK is repeated as it was.
         let to_callee = if delayed { to_callee } else { media.numbered(to_callee) };
-        let leg = |dialog, flow: Flow| Leg { dialog, flow, known_at: flow.local };
+        let leg = |dialog, flow: Flow| Leg { dialog, flow, known_at: flow.local, is_at_binding: false };
         let legs = Legs { ingress: leg(ingress, invitation.flow), egress: leg(egress, flow), delayed };
         let described = |ours, theirs| Described { ours, theirs, latched: None };
         media.agree_on(described(to_caller, caller), described(to_callee, callee));
@@ -583,6 +587,11 @@ pub(crate) struct AttemptLeg {
 }
 
 impl AttemptLeg {
+    /// Whether it has ended with a 3xx.
+    pub fn was_redirected(&self) -> bool {
+        matches!(&self.failure, Some(Some(response)) if matches!(response.view().status(), Some(300..400)))
+    }
+
     /// Whether it goes by TCP for its size alone.
     pub fn is_outgrown(&self) -> bool {
         self.flow.is_some_and(|flow| flow.transport == Transport::Tcp && self.outgrown == Some(flow.remote))

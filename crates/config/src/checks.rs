@@ -435,12 +435,12 @@ fn sip_of(target: &TargetSpec) -> Option<&SipTarget> {
 fn ties(loaded: &Loaded, problems: &mut Problems<'_>) {
     let mut seen: BTreeMap<IpNet, Vec<(&Item, usize)>> = BTreeMap::new();
     for item in &loaded.items {
-        let Some(access) = by_address(item) else { continue };
+        let Some(access) = by_address(&item.resource) else { continue };
         for (at, network) in access.networks.iter().enumerate() {
             let others = seen.entry(*network).or_default();
             let tied = others.iter().find(|(other, _)| {
                 other.resource.name() != item.resource.name()
-                    && by_address(other).is_some_and(|it| overlap(it, access))
+                    && by_address(&other.resource).is_some_and(|it| overlap(it, access))
             });
             if let Some((other, other_at)) = tied {
                 let (kind, name) = (other.resource.kind(), other.resource.name());
@@ -456,15 +456,17 @@ fn ties(loaded: &Loaded, problems: &mut Problems<'_>) {
 }
 
 /// The access table of a party that is identified by its address and nothing else.
-fn by_address(item: &Item) -> Option<&Access> {
-    match &item.resource {
-        Resource::Trunk(trunk) => {
-            let access = &trunk.settings.access;
-            (access.takes(AuthMethod::Address) && access.account_header.is_none()).then_some(access)
-        }
+pub(crate) fn by_address(resource: &Resource) -> Option<&Access> {
+    match resource {
+        Resource::Trunk(trunk) => trunk_by_address(trunk),
         Resource::Gateway(gateway) => Some(&gateway.settings.access),
         _ => None,
     }
+}
+
+pub(crate) fn trunk_by_address(trunk: &trunk::Trunk) -> Option<&Access> {
+    let access = &trunk.settings.access;
+    (access.takes(AuthMethod::Address) && access.account_header.is_none()).then_some(access)
 }
 
 fn network_span(item: &Item, at: usize) -> Range<usize> {
@@ -473,7 +475,7 @@ fn network_span(item: &Item, at: usize) -> Range<usize> {
     item.node.span_at(path, Some(at))
 }
 
-fn overlap(a: &Access, b: &Access) -> bool {
+pub(crate) fn overlap(a: &Access, b: &Access) -> bool {
     let transports = a.transports.iter().any(|transport| b.transports.contains(transport));
     let ports = a.ports.is_empty() || b.ports.is_empty() || a.ports.iter().any(|port| b.ports.contains(port));
     transports && ports

@@ -12,6 +12,7 @@
 
 mod checks;
 mod cluster;
+mod conflicts;
 mod field;
 mod json;
 mod load;
@@ -37,6 +38,7 @@ mod writer;
 
 use trunk::{Kind, Resource};
 
+pub use conflicts::conflicts;
 pub use load::{Notation, Passwords, ReadEnv, ReadFile};
 pub use nearest::hint as nearest_hint;
 pub use node::NodeFile;

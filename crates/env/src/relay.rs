@@ -55,6 +55,8 @@ pub struct SideConfig {
     /// The only address from which the peer's real media address may be learned, by the first valid
     /// packet; `None`: only the signalled address counts.
     pub latch: Option<IpAddr>,
+    /// Where its media was found to come from before; it is sent there until the next packet says otherwise.
+    pub learned: Option<SocketAddr>,
     /// Whether this peer may send (its direction is `sendrecv` or `sendonly`, and it is not on hold): if
     /// it does, its silence is reported.
     pub sends: bool,

@@ -470,12 +470,18 @@ impl Heard {
     }
 }
 
+/// Where a side's media goes before any packet of it has arrived.
+fn first_remote(config: &SideConfig) -> Option<RelayRemote> {
+    let learned = config.learned.filter(|learned| config.latch == Some(learned.ip()));
+    config.remote.map(|signalled| RelayRemote { rtp: learned.unwrap_or(signalled.rtp), ..signalled })
+}
+
 impl Side {
     fn new(now: Instant, config: SideConfig, mut secured: Secured) -> Side {
         secured.update(config.keys);
         Side {
             config,
-            remote: config.remote,
+            remote: first_remote(&config),
             latch: config.latch.map_or(Latch::Signalled, Latch::Open),
             rtcp_learned: false,
             steady: 0,
@@ -495,7 +501,7 @@ impl Side {
         let moved = config.remote != self.config.remote || config.latch != self.config.latch;
         if moved {
             self.rebinding.signalled(now, self.remote.map(|it| it.rtp));
-            self.remote = config.remote;
+            self.remote = first_remote(&config);
             self.rtcp_learned = false;
             self.ports.signalled(now);
         }

@@ -314,6 +314,14 @@ fn place(
     } else {
         (host, port, transport)
     };
+    let is_elsewhere = |ip: &std::net::IpAddr| *ip != flow.remote.ip().to_canonical();
+    if host
+        .ip()
+        .filter(is_elsewhere)
+        .is_some_and(|ip| incoming.context.resources.gate().is_carrier_address(trunk, ip))
+    {
+        return Err(Bad::Request("Contact or Path: the address of a carrier"));
+    }
     Ok(Place {
         contact,
         path,

@@ -10,7 +10,7 @@ use call::HomeId;
 use cluster::Cluster;
 use env::Clock;
 use machine::Instant;
-use trunk::{Bindings, Name, Registered, Registration, SipTarget};
+use trunk::{Bindings, Host, Name, Registered, Registration, SipTarget, Transport};
 
 use crate::lock;
 use crate::site::Site;
@@ -19,6 +19,7 @@ use crate::site::Site;
 pub(crate) struct Located {
     pub(crate) cluster: Cluster,
     pub(crate) home: HomeId,
+    pub(crate) streams: transport::Streams,
     /// Addresses that take no TCP connection: none could be opened a while ago.
     pub(crate) undialled: Arc<Lately>,
     /// Hosts that have said 503 with Retry-After.
@@ -27,16 +28,23 @@ pub(crate) struct Located {
 
 impl Bindings for Located {
     fn of(&self, trunk: &Name, account: u8) -> Option<Registered> {
-        self.cluster.read(|state| {
-            let place = &state.binding(trunk, account)?.place;
-            Some(Registered {
-                uri: place.contact.clone(),
-                host: place.host.clone(),
-                port: place.port,
-                transport: place.transport,
-                route: place.path.clone(),
-            })
-        })
+        let binding = self.cluster.read(|state| state.binding(trunk, account).cloned())?;
+        let (place, flow) = (&binding.place, binding.place.flow);
+        let is_direct = place.path.is_empty();
+        let mut found = Registered {
+            uri: place.contact.clone(),
+            host: place.host.clone(),
+            port: place.port,
+            transport: place.transport,
+            route: place.path.clone(),
+            is_source: place.behind_nat || (is_direct && flow.transport == Transport::Tls),
+        };
+        // While the connection of its REGISTER is open, that leads to it, whatever its Contact says (RFC 5626 §5.3).
+        let is_over_tcp = is_direct && (flow.transport, place.transport) == (Transport::Tcp, Transport::Tcp);
+        if is_over_tcp && place.home == self.home && self.streams.is_connected(flow.local, flow.remote) {
+            (found.host, found.port) = (Host::Ip(flow.remote.ip().to_canonical()), Some(flow.remote.port()));
+        }
+        Some(found)
     }
 
     fn is_down(&self, target: &SipTarget) -> bool {
@@ -61,6 +69,14 @@ impl Bindings for Located {
 
     fn runs_flows(&self) -> bool {
         self.cluster.read(|state| state.runs_flows())
+    }
+
+    fn bills_forwards(&self) -> bool {
+        self.cluster.read(|state| state.bills_forwards())
+    }
+
+    fn records_moves(&self) -> bool {
+        self.cluster.read(|state| state.records_moves())
     }
 }
 

@@ -108,10 +108,14 @@ struct Registration {
     /// How often in a row that target failed: each time its next host is asked.
     failed: usize,
     challenge: Option<Challenged>,
+    /// The nonce that was answered last, and how often.
+    nonce: (String, u32),
     /// The realm of that target's first challenge. No other is ever answered (I-35).
     realm: Option<String>,
     /// What a quorum knows of how it went.
     known: Option<u16>,
+    /// Whether the connection of the last 2xx was open when it was checked last.
+    is_connected: bool,
     /// The way of the last REGISTER.
     flow: Option<Flow>,
     /// What the last 2xx wants requests to be routed through.
@@ -120,6 +124,9 @@ struct Registration {
 
 /// The least time between the first words of two registrations: after a node's death a carrier hears fifty a second.
 const APART: Duration = Duration::from_millis(20);
+
+/// How often it is checked that the connection of a registration is open.
+const CONNECTION_CHECK: Duration = Duration::from_secs(2);
 
 /// Registers the accounts of gateways with their carriers.
 pub(crate) struct CarrierRegistrations {
@@ -219,11 +226,19 @@ impl CarrierRegistrations {
             }
         }
         let Some(due) = registrar.poll_timeout() else { return Went::Over(Order::Leave) };
+        let stream = course
+            .flow
+            .filter(|flow| *is_bound && course.is_connected && flow.transport != trunk::Transport::Udp);
+        let wakes = stream.map_or(due, |_| due.min(self.site.now() + CONNECTION_CHECK));
         let ordered = tokio::select! {
             biased;
             order = orders.recv() => Some(order),
-            () = self.site.world.spawn.sleep_until(due) => None,
+            () = self.site.world.spawn.sleep_until(wakes) => None,
         };
+        if stream.is_some_and(|flow| !self.requests.is_connected(flow)) {
+            course.is_connected = false;
+            registrar.handle(self.site.now(), Input::Disconnected);
+        }
         match ordered {
             None => registrar.handle_timeout(self.site.now()),
             Some(Some(Order::Leave)) if course.cseq > 0 => registrar.handle(self.site.now(), Input::Leave),
@@ -261,8 +276,10 @@ impl CarrierRegistrations {
             target: 0,
             failed: 0,
             challenge: None,
+            nonce: Default::default(),
             realm: None,
             known: None,
+            is_connected: false,
             flow: None,
             route: Vec::new(),
         })
@@ -321,6 +338,10 @@ impl CarrierRegistrations {
             .zip(account)
             .and_then(|(_, account)| account.password.open(&gateway.name, &account.username, &self.seal));
         course.cseq += 1;
+        if let Some(challenge) = &challenge {
+            let before = if course.nonce.0 == challenge.nonce { course.nonce.1 } else { 0 };
+            course.nonce = (challenge.nonce.clone(), before.saturating_add(1));
+        }
         course.flow = Some(flow);
         let asks = ClientRequest {
             context: &context,
@@ -334,6 +355,7 @@ impl CarrierRegistrations {
             username: &course.username,
             contact: &course.contact,
             former: &course.former,
+            nonce_count: course.nonce.1,
             expires_s,
             answers: challenge.as_ref().zip(password.as_ref()).map(|(it, password)| (it, password.as_str())),
         };
@@ -350,7 +372,7 @@ impl CarrierRegistrations {
         if course.known != Some(200) {
             tracing::info!(%gateway, account, contact = course.contact, expires_s, "registered with the carrier");
         }
-        course.known = Some(200);
+        (course.known, course.is_connected) = (Some(200), true);
         course.former.clear();
         let at = self.site.wall();
         // An older node could not read by which way.

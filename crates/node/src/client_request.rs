@@ -38,6 +38,11 @@ impl ClientRequests {
         ClientRequests { site, transport, waiting: Mutex::default() }
     }
 
+    /// Whether a connection along this flow is open.
+    pub(crate) fn is_connected(&self, flow: Flow) -> bool {
+        self.transport.streams.is_connected(flow.local, flow.remote)
+    }
+
     /// Sends a request and waits for its final answer; nothing for silence.
     pub(crate) async fn ask(&self, id: CallId, flow: Flow, request: Bytes) -> Option<OwnedMessage> {
         let (tell, mut told) = unbounded_channel();

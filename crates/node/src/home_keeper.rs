@@ -234,6 +234,7 @@ impl HomeKeeper {
             bindings: Arc::new(Located {
                 cluster: self.site.cluster.cluster().clone(),
                 home: held.home,
+                streams: self.transport.streams.clone(),
                 undialled: self.undialled.clone(),
                 resting: self.calls.common.resting.clone(),
             }),

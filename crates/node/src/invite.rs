@@ -112,15 +112,21 @@ impl Invites {
         true
     }
 
-    /// Whether this is an emergency call to our own address, while there is no majority.
+    /// Whether this is an emergency call to our own address, while there is no majority or the log can't be written.
     fn emergency(&self, incoming: &Incoming<'_>) -> Emergency {
         let is_here = self.site.config.is_own(incoming.flow.local.ip()) && self.site.readiness.has_started();
-        if self.site.cluster.may_speak() || !is_here {
+        if planted("emergency-needs-the-log") && self.site.cluster.may_speak() {
+            return Emergency::No;
+        }
+        if (self.site.cluster.may_speak() && self.site.readiness.is_writable()) || !is_here {
+            return Emergency::No;
+        }
+        if !may_be_emergency(incoming) {
             return Emergency::No;
         }
         match self.authenticator.identify(incoming) {
             Caller::Admitted(it) if is_emergency(incoming, &it) => Emergency::Call(it),
-            Caller::Challenged(challenges) if may_be_emergency(incoming) => Emergency::Asked(challenges),
+            Caller::Challenged(challenges) => Emergency::Asked(challenges),
             _ => Emergency::No,
         }
     }
@@ -146,6 +152,15 @@ impl Invites {
     }
 
     fn refuse(&self, incoming: &Incoming<'_>, key: &InviteKey, why: Full) {
+        let is_floating = !self.site.config.is_own(incoming.flow.local.ip());
+        if why == Full::Disk
+            && is_floating
+            && may_be_emergency(incoming)
+            && self.site.cluster.read(|state| state.nodes().len() > 1)
+        {
+            // The home is about to move, and its next holder answers the retransmission.
+            return self.site.metrics.dropped(Drop::Ignored);
+        }
         if self.site.cluster.call_of(key).is_some() {
             // Its call is known, and is about to be rebuilt here: that will answer the next copy.
             return self.site.metrics.dropped(Drop::Ignored);

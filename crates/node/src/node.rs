@@ -438,6 +438,9 @@ async fn housekeeping(parts: Arc<Parts>) {
         parts.responses.expire(parts.site.now());
         parts.keeper.share_homes().await;
         if !parts.keeper.has_departed() {
+            let is_exhausted =
+                parts.site.metrics.supplies.out().is_some() || !parts.site.readiness.is_writable();
+            parts.site.cluster.cluster().set_exhausted(is_exhausted);
             parts.site.cluster.reclaim().await;
             parts.site.cluster.cluster().take_seat(&parts.site.config.seat);
         }

@@ -61,6 +61,7 @@ impl<'a> PortsOf<'a> {
 fn bind(site: &Site, home: &Home, session: Session, first: u8, ports: &Ports) -> bool {
     let relay = &site.world.relay;
     let side = |port: u16| SideConfig {
+        learned: None,
         local: SocketAddr::new(home.media, port),
         remote: None,
         latch: None,
@@ -178,6 +179,11 @@ impl Calls {
         }
         let session = self.common.sessions.name(id);
         Some((session, self.spawn_media(session, &party)?))
+    }
+
+    /// The media session of a call, if it has one.
+    pub(crate) fn session(&self, id: CallId) -> Option<Session> {
+        lock(&self.table).get(id)?.media.as_ref().map(|(session, _)| *session)
     }
 
     /// Gives a media session an actor.

@@ -16,7 +16,7 @@ use trunk::Transport;
 
 use crate::account_registration::AccountRegistrations;
 use crate::actor::call::Msg;
-use crate::authenticator::Authenticator;
+use crate::authenticator::{Authenticator, Caller};
 use crate::bindings::{Lately, UNDIALLED, Whereabouts};
 use crate::client_request::{ClientRequests, Heard};
 use crate::dispatcher::Dispatcher;
@@ -221,7 +221,7 @@ impl Switch {
     }
 
     /// Whether somebody is known at the source: a trunk or gateway names it, an account is registered there, or has shown its
-    /// password lately. A scanner learns nothing from a trunk whose accounts may come from anywhere.
+    /// password lately.
     fn is_heard(&self, incoming: &Incoming<'_>) -> bool {
         let source = incoming.flow.remote.ip();
         is_named(incoming.context, &incoming.flow)
@@ -257,9 +257,17 @@ impl Switch {
         let Flow { remote, transport, local, .. } = incoming.flow;
         let access = incoming.context.resources.access_at(remote, transport, local.port());
         if method == Method::Options {
+            // RFC 3261 §11.2: what an INVITE would get. A PBX places no call over a trunk whose OPTIONS has no answer.
             if !self.is_heard(incoming) {
-                self.stranger(incoming);
-                return;
+                match self.authenticator.identify(incoming) {
+                    Caller::Admitted(_) => {}
+                    Caller::Challenged(challenges) => {
+                        return self.responder.ask_for_credentials(incoming, &challenges);
+                    }
+                    Caller::Refused(answer) => return self.responder.refuse_with(incoming, &answer),
+                    Caller::Banned => return self.site.metrics.dropped(Drop::Banned),
+                    Caller::Unknown => return self.site.metrics.dropped(Drop::UnknownSource),
+                }
             }
             let answer = incoming.stateless().capabilities(&incoming.message, access);
             return self.responder.answer(incoming, answer);

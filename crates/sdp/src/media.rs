@@ -248,6 +248,14 @@ impl<'a> Media<'a> {
         })
     }
 
+    /// Where the author wants the media if it gives a host name, taking that to mean `address`.
+    pub fn named_endpoint(&self, address: std::net::IpAddr) -> Option<Endpoint> {
+        let rtcp = self.rtcp.map_or(self.port.wrapping_add(1), |(port, _)| port);
+        let endpoint =
+            Endpoint { rtp: SocketAddr::new(address, self.port), rtcp: SocketAddr::new(address, rtcp) };
+        (self.is_active() && matches!(self.connection, Some(Connection::Name))).then_some(endpoint)
+    }
+
     /// Whether its author wants it at an unspecified address: the hold of RFC 2543.
     pub(crate) fn is_unaddressed(&self) -> bool {
         matches!(self.connection, Some(Connection::Ip(ip)) if ip.is_unspecified())
@@ -256,14 +264,13 @@ impl<'a> Media<'a> {
     /// Whether a relay can carry it.
     ///
     /// # Errors
-    /// It has no address, or a name or a group for one, or it does not run over datagrams.
+    /// It has no address, or that of a group, or it does not run over datagrams.
     pub fn check_relayable(&self) -> Result<(), Unsupported> {
         match (self.is_active(), self.connection, self.transport) {
             (false, ..) => Ok(()),
             (_, _, Transport::Other) => Err(Unsupported::Transport),
             (_, Some(Connection::Ip(ip)), _) if ip.is_multicast() => Err(Unsupported::Multicast),
-            (_, Some(Connection::Ip(_)), _) => Ok(()),
-            (_, Some(Connection::Name), _) => Err(Unsupported::NamedAddress),
+            (_, Some(_), _) => Ok(()),
             (_, None, _) => Err(Unsupported::NoAddress),
         }
     }

@@ -78,9 +78,6 @@ pub enum Unsupported {
     /// No `c=` line speaks of the stream.
     #[error("media without an address")]
     NoAddress,
-    /// The `c=` line gives a host name.
-    #[error("media address is not an IP address")]
-    NamedAddress,
     /// The `c=` line gives a multicast group.
     #[error("multicast media")]
     Multicast,
@@ -507,7 +504,6 @@ mod tests {
     #[test]
     fn what_a_relay_cannot_carry_is_said() {
         for (session, media, expected) in [
-            ("c=IN IP4 media.example.com\r\n", "m=audio 4000 RTP/AVP 0\r\n", Unsupported::NamedAddress),
             ("c=IN IP4 224.2.1.1/127\r\n", "m=audio 4000 RTP/AVP 0\r\n", Unsupported::Multicast),
             ("c=IN IP4 192.0.2.1\r\n", "m=message 4000 TCP/MSRP *\r\n", Unsupported::Transport),
         ] {

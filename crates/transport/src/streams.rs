@@ -172,6 +172,12 @@ impl Streams {
         lock(&self.0.table).by_id(connection).is_some()
     }
 
+    /// Whether a connection between these addresses is open, and its peer has not ended it.
+    pub fn is_connected(&self, local: SocketAddr, remote: SocketAddr) -> bool {
+        let peer = Peer { local, remote, connection: 0, secure: false };
+        lock(&self.0.table).between(peer).any(|it| it.takes(&[]))
+    }
+
     /// Whether this message for this peer needs no new connection.
     pub fn reaches(&self, peer: Peer, message: &[u8]) -> bool {
         lock(&self.0.table).find(peer, message).is_some()

@@ -80,7 +80,7 @@ impl Table {
     }
 
     /// The open connections between two addresses, newest first.
-    fn between(&self, peer: Peer) -> impl Iterator<Item = &Arc<Connection>> {
+    pub(crate) fn between(&self, peer: Peer) -> impl Iterator<Item = &Arc<Connection>> {
         let (local, remote) = (peer.local, peer.remote);
         let all = self.by_peer.range((local, remote, 0)..=(local, remote, u64::MAX)).rev();
         all.filter_map(|(_, _, id)| self.by_id.get(id))

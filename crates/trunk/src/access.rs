@@ -221,7 +221,33 @@ impl Resources {
             Candidate::Gateway(it) if it.registers(asked.request_user) && speaks(it, *why) => Some(it),
             Candidate::Gateway(_) | Candidate::Trunk(_) => None,
         });
-        called.map_or(known, Arc::clone)
+        called.or_else(|| self.by_number(found, asked, &known, speaks)).map_or(known, Arc::clone)
+    }
+
+    /// Several tenants have a gateway at one carrier: the one whose number is called, else the provider's.
+    fn by_number<'a>(
+        &self,
+        found: &Found<'a>,
+        asked: &RequestOrigin<'_>,
+        known: &Gateway,
+        speaks: impl Fn(&Gateway, Admitted) -> bool,
+    ) -> Option<&'a Arc<Gateway>> {
+        let tenant = known.tenant.as_ref()?;
+        let owner = |gateway: &Gateway| {
+            let number = self.number(&gateway.identity.number(asked.request_user))?;
+            Some(self.trunks.get(&number.trunk)?.tenant.as_ref())
+        };
+        if owner(known) == Some(Some(tenant)) {
+            return None;
+        }
+        let gateways = found.iter().filter_map(|(candidate, why)| match candidate {
+            Candidate::Gateway(it) if speaks(it, *why) || *why == Admitted::Target => Some(it),
+            Candidate::Gateway(_) | Candidate::Trunk(_) => None,
+        });
+        let serves = |it: &&Arc<Gateway>| {
+            owner(it).is_some_and(|owner| it.tenant.is_none() || it.tenant.as_ref() == owner)
+        };
+        gateways.filter(serves).min_by_key(|it| it.tenant.is_none())
     }
 
     /// Rule 5: the candidate with the longest network, if its address is proof enough. A shorter network never

@@ -21,6 +21,8 @@ pub struct Registered {
     pub transport: Transport,
     /// The Route that leads to it (RFC 3327 §5.2): its Path, next hop first.
     pub route: Vec<String>,
+    /// Whether host and port are where its REGISTER came from: nothing listens there once that mapping or connection is gone.
+    pub is_source: bool,
 }
 
 /// Looks up where accounts are registered now, and what is down.
@@ -49,6 +51,16 @@ pub trait Bindings: Debug + Send + Sync {
     /// Whether calls may be taken through flows: every node can go on with one.
     fn runs_flows(&self) -> bool {
         false
+    }
+
+    /// Whether forwarded legs name their payer: every node can bill them.
+    fn bills_forwards(&self) -> bool {
+        true
+    }
+
+    /// Whether it is recorded when a peer moves: every node can read that.
+    fn records_moves(&self) -> bool {
+        true
     }
 }
 

@@ -1,5 +1,6 @@
 //! From a number of ours to targets: the words of `delivery` one by one, with the slots that each needs.
 
+use crate::outgoing::Via;
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::bindings::Bindings;
@@ -11,7 +12,7 @@ use crate::plan::{FLOW, Registration, Target};
 use crate::reject::Reject;
 use crate::resource::{FalloutVia, Flow, Number, Trunk};
 use crate::resources::Resources;
-use crate::routing::{Draw, at, push_gateway};
+use crate::routing::{Draw, at};
 use crate::target::{Host, SipTarget, TargetSpec};
 
 /// Longest way from number to number.
@@ -98,7 +99,7 @@ impl<'a> Expansion<'a> {
         match spec {
             TargetSpec::Sip(target) => self.push(target, place, user),
             TargetSpec::Srv(domain) => self.push(&SipTarget::of_domain(domain), place, user),
-            TargetSpec::Number(called) => self.add_called(owner, &owner.identity.number(called), is_failover),
+            TargetSpec::Number(called) => self.add_called(place, &owner.identity.number(called)),
             TargetSpec::Trunk { name, user } => self.add_trunk(name, user, is_failover),
             TargetSpec::Account(account) => self.add_account(*account, owner, user, is_failover),
             // Where no flow may run, such a target can't be reached, and the next is tried.
@@ -124,18 +125,21 @@ impl<'a> Expansion<'a> {
         number.is_some_and(|number| number.trunk == owner.name && number.delivery.is_empty())
     }
 
-    /// One of our numbers, else the PSTN, by the routes and under the destination rules of the trunk that sends the call there.
-    fn add_called(&mut self, by: &Trunk, called: &str, is_failover: bool) {
+    /// One of our numbers, else the PSTN.
+    fn add_called(&mut self, place: Place<'_>, called: &str) {
         let resources = self.resources;
         let found = resources.number(called);
         match found.and_then(|number| Some((number, resources.trunks.get(&number.trunk)?))) {
-            Some((number, owner)) => self.add_number(number, owner, is_failover),
-            None if by.destinations.check(called, by.identity.number_format).is_err() => {}
-            None => {
-                let carried = resources.carried(by.tenant.as_ref(), called, self.draw);
-                self.targets.append(carried, is_failover);
-            }
+            Some((number, owner)) => self.add_number(number, owner, place.is_failover),
+            None => self.forward(place, called, Via::Routes),
         }
+    }
+
+    /// A leg to the PSTN, for which the owner of the list pays. Its failover takes none of its slots: it may be full.
+    fn forward(&mut self, place: Place<'_>, called: &str, via: Via<'_>) {
+        let slots = if place.may_leave { Vec::new() } else { self.slots(place.owner) };
+        let targets = self.resources.gate().forwarded(place.owner, called, via, &slots, self.draw);
+        self.targets.append(targets, place.is_failover);
     }
 
     /// Another trunk, with exactly this user.
@@ -195,6 +199,11 @@ impl<'a> Expansion<'a> {
         let Place { owner, is_failover, may_leave } = place;
         if !owner.access.ipv6 && matches!(target.host, Host::Ip(std::net::IpAddr::V6(_))) {
             return;
+        }
+        let resources = self.resources;
+        if let Some(gateway) = resources.gate().gateway_at(target, owner) {
+            let user = target.user.as_deref().unwrap_or(user);
+            return self.forward(place, &owner.identity.number(user), Via::Gateway(gateway, user));
         }
         let party = Party::Trunk { name: owner.name.clone(), account: None };
         // A call that fails over away from the trunk takes none of its slots: it may be full of them.
@@ -269,8 +278,11 @@ impl InFlow<'_> {
         match &flow.fallout_via {
             FalloutVia::Trunk => expansion.add_trunk(self.owner, user, false),
             FalloutVia::Gateway(name) => {
-                if let Some(gateway) = resources.gateways.get(name) {
-                    push_gateway(&mut expansion.targets, gateway, user, None, expansion.draw);
+                if let (Some(gateway), Some(owner)) =
+                    (resources.gateways.get(name), resources.trunks.get(self.owner))
+                {
+                    let place = Place { owner, is_failover: false, may_leave: false };
+                    expansion.forward(place, &owner.identity.number(user), Via::Gateway(gateway, user));
                 }
             }
         }

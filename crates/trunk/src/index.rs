@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -173,6 +173,59 @@ impl Index {
             networks.as_ref().is_none_or(|networks| networks.iter().any(|it| it.contains(&source)))
                 && self.candidates.get(*place).is_some_and(|it| it.serves(source, transport, local_port))
         })
+    }
+
+    /// Every gateway that names this address, with the length of its network; a target has the greatest. A network of all
+    /// addresses names none.
+    pub(crate) fn gateways_at(&self, ip: IpAddr) -> impl Iterator<Item = (&Gateway, u8)> {
+        self.at(ip).filter_map(|(candidate, length)| match candidate {
+            Candidate::Gateway(gateway) => Some((&**gateway, length)),
+            Candidate::Trunk(_) => None,
+        })
+    }
+
+    /// The length of the longest network with this address that a trunk of a tenant has; 0 without one.
+    pub(crate) fn claim_of(&self, tenant: &Name, ip: IpAddr) -> u8 {
+        let is_its =
+            |it: &Candidate| matches!(it, Candidate::Trunk(trunk) if trunk.tenant.as_ref() == Some(tenant));
+        self.at(ip).filter(|(candidate, _)| is_its(candidate)).map(|(_, length)| length).max().unwrap_or(0)
+    }
+
+    fn at(&self, ip: IpAddr) -> impl Iterator<Item = (&Candidate, u8)> {
+        let ip = ip.to_canonical();
+        let networks: SmallVec<[(&Places, u8); 4]> = match ip {
+            IpAddr::V4(ip) => self
+                .v4
+                .iter()
+                .filter_map(|(length, table)| Some((table.get(&mask_v4(ip, *length))?, *length)))
+                .collect(),
+            IpAddr::V6(ip) => self
+                .v6
+                .iter()
+                .filter_map(|(length, table)| Some((table.get(&mask_v6(ip, *length))?, *length)))
+                .collect(),
+        };
+        let networks = networks
+            .into_iter()
+            .filter(|(_, length)| *length > 0)
+            .flat_map(|(places, length)| places.iter().map(move |place| (*place, length)));
+        let targets = self
+            .targets
+            .get(&ip)
+            .into_iter()
+            .flatten()
+            .map(move |(place, _)| (*place, IpNet::from(ip).prefix_len()));
+        networks.chain(targets).filter_map(|(place, length)| Some((self.candidates.get(place)?, length)))
+    }
+
+    /// The first gateway that has a target at this address and port.
+    pub(crate) fn gateway_at(&self, at: SocketAddr) -> Option<&Gateway> {
+        let (place, _) =
+            self.targets.get(&at.ip().to_canonical())?.iter().find(|(_, port)| *port == at.port())?;
+        match self.candidates.get(*place)? {
+            Candidate::Gateway(gateway) => Some(gateway),
+            Candidate::Trunk(_) => None,
+        }
     }
 
     /// Whether a gateway has a target at this address and port.

@@ -24,6 +24,10 @@ impl Order {
         self.down.extend(other.down.into_iter().map(as_listed));
     }
 
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Target> {
+        self.live.iter_mut().chain(&mut self.down)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }

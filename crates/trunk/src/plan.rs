@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::Name;
 use crate::party::{Direction, Party, Slot, Transport};
-use crate::redirect::Redirected;
+use crate::redirect::{Forwarded, Redirected};
 use crate::target::Host;
 
 /// What a call may do: made once, at admission, and carried in its record.
@@ -54,6 +54,11 @@ pub struct Target {
 }
 
 impl Target {
+    /// Who pays for a leg to it, where that is not the caller.
+    pub fn forwarded(&self) -> Option<&Forwarded> {
+        self.redirected.as_ref()?.forwarded.as_ref()
+    }
+
     /// The flow that takes the call, if this is one.
     pub fn flow(&self) -> Option<&str> {
         self.uri.strip_prefix(FLOW)

@@ -30,10 +30,10 @@ pub struct Offered {
     pub headers: Vec<(String, String)>,
 }
 
-/// How a target came into the plan of a call: a server sent the call there.
+/// How a target came into the plan of a call: a server redirected the call there, or a trunk forwards it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Redirected {
-    /// The Request-URI that was answered by a 3xx.
+    /// The Request-URI that was answered by a 3xx; empty where a delivery list or a flow forwards the call.
     pub server: String,
     /// What allowed it: an entry of `trusted`, or the trunk that forwards the call.
     pub rule: String,
@@ -41,8 +41,26 @@ pub struct Redirected {
     pub hops: u8,
     /// Header fields that the server wants in the request.
     pub headers: Vec<(String, String)>,
-    /// The call that this makes of it, where the Contact itself is not trusted.
+    /// Who pays for the leg, where that is not the caller.
     pub forwarded: Option<Forwarded>,
+}
+
+impl Redirected {
+    /// Of a target to which a trunk forwards a call without a 3xx.
+    pub(crate) fn by_delivery(forwarded: Forwarded) -> Redirected {
+        let rule = forwarded.trunk.to_string();
+        Redirected { server: String::new(), rule, hops: 0, headers: Vec::new(), forwarded: Some(forwarded) }
+    }
+
+    /// Whether a 3xx led there.
+    pub fn is_by_response(&self) -> bool {
+        self.hops > 0
+    }
+
+    /// Whether the target is the Contact of a 3xx, and was not planned as a call of a trunk.
+    pub fn is_contact(&self) -> bool {
+        self.forwarded.as_ref().is_none_or(|by| by.trunk.as_str() != self.rule)
+    }
 }
 
 /// A call that a trunk forwards: authorised again, as one of its own to that number.
@@ -185,7 +203,9 @@ impl Redirect {
         let sheds = planted("redirect-sheds-its-slots");
         let honoured = self.embedded_headers == EmbeddedHeaders::Honour;
         let headers = if honoured { contact.headers } else { Vec::new() };
-        let redirected = Redirected { server: from.uri.clone(), rule, hops, headers, forwarded: None };
+        // Whoever pays for the redirected leg pays for where it leads.
+        let forwarded = from.forwarded().cloned();
+        let redirected = Redirected { server: from.uri.clone(), rule, hops, headers, forwarded };
         Target {
             party: from.party.clone(),
             host: contact.host,
@@ -226,10 +246,15 @@ fn forwarded(from: &Target, trunk: &Name, plan: Plan, hops: u8) -> Vec<Target> {
     };
     let onward = targets.into_iter().map(|target| {
         let own = target.slots.into_iter().filter(|slot| !emergency && !held.contains(slot));
+        // A number of ours may forward the call again: then its trunk pays for that leg.
+        let redirected = match &target.redirected {
+            Some(next) => Redirected { server: from.uri.clone(), hops, ..Redirected::clone(next) },
+            None => redirected.clone(),
+        };
         Target {
             slots: held.iter().cloned().chain(own).collect(),
             is_failover: from.is_failover,
-            redirected: Some(Box::new(redirected.clone())),
+            redirected: Some(Box::new(redirected)),
             ..target
         }
     });

@@ -15,6 +15,8 @@ pub struct RegistrationClient {
     expires_s: u32,
     /// How often in a row it failed.
     failures: u32,
+    /// How often in a row its connection closed soon, and when that was last.
+    disconnected: (u32, Instant),
     due: Option<Instant>,
     rng: Rng,
     outputs: VecDeque<Output>,
@@ -61,6 +63,8 @@ pub enum Input {
     },
     /// No answer came, or nobody could be asked.
     Silent,
+    /// The connection over which it is registered has closed.
+    Disconnected,
     /// It is to be taken away.
     Leave,
 }
@@ -105,6 +109,7 @@ impl RegistrationClient {
             stage: Stage::Waiting,
             expires_s: expires_s.max(1),
             failures: 0,
+            disconnected: (0, now),
             due: Some(now),
             rng,
             outputs: VecDeque::new(),
@@ -143,6 +148,17 @@ impl RegistrationClient {
         if planted("register-without-backoff") {
             self.due = Some(now);
         }
+    }
+
+    /// It registers again soon; later and later with a carrier that closes each connection (RFC 5626 §4.5).
+    fn disconnected(&mut self, now: Instant) {
+        let ((base, longest), (count, at)) = (PASSING, self.disconnected);
+        let count = if now.since(at) > longest * 2 { 0 } else { count };
+        self.disconnected = (count.saturating_add(1), now);
+        let half = base.saturating_mul(1 << count.min(16)).min(longest) / 2;
+        let jitter = self.rng.below(u64::try_from(half.as_millis()).unwrap_or(u64::MAX));
+        let again = now + half + Duration::from_millis(jitter);
+        self.due = self.due.map(|due| due.min(again));
     }
 
     fn gone(&mut self) {
@@ -197,6 +213,8 @@ impl Machine for RegistrationClient {
                 | Input::Refused { .. }
                 | Input::Silent,
             ) => self.gone(),
+            (Stage::Waiting, Input::Disconnected) => self.disconnected(now),
+            (_, Input::Disconnected) => {}
             // Its owner waits for the answer first.
             (Stage::Asking { .. }, Input::Leave) => self.gone(),
             (Stage::Leaving { .. } | Stage::Gone, Input::Leave) => {}

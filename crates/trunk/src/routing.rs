@@ -1,6 +1,7 @@
 //! From a called number to a plan: numbers of ours to their delivery, other numbers to gateways by the longest
 //! prefix, then priority, then weight.
 
+use crate::outgoing::{Gate, Via};
 use std::sync::Arc;
 
 use smallvec::SmallVec;
@@ -66,6 +67,11 @@ impl Resources {
             plan.slots.clear();
         }
         Some(plan)
+    }
+
+    /// The gate to the public network.
+    pub fn gate(&self) -> Gate<'_> {
+        Gate(self)
     }
 
     /// A number of ours, with or without its plus.
@@ -161,9 +167,8 @@ impl Resources {
                 plan.targets = self.delivered(party, number, owner, draw)?;
             }
             None => {
-                trunk.destinations.check(&plan.called, trunk.identity.number_format)?;
                 plan.targets =
-                    self.carried(trunk.tenant.as_ref(), &plan.called, draw).into_targets(usize::MAX);
+                    self.gate().outgoing(trunk, &plan.called, Via::Routes, draw)?.into_targets(usize::MAX);
                 if plan.targets.is_empty() {
                     let unmatched = trunk.delivery.unmatched;
                     return Err(Reject::UnknownNumber { called: plan.called, unmatched });
@@ -195,15 +200,6 @@ impl Resources {
     /// Who carries a number for a tenant, in the order in which they are tried. The same draw gives the same order.
     pub fn carriers<'a>(&'a self, tenant: Option<&Name>, called: &'a str, draw: u64) -> Vec<Carried<'a>> {
         self.index.carriers.carry(tenant, called, &mut Draws(draw))
-    }
-
-    /// Targets on the gateways that carry a number for a tenant.
-    pub(crate) fn carried(&self, tenant: Option<&Name>, called: &str, draw: Draw<'_>) -> Order {
-        let mut targets = Order::default();
-        for Carried { gateway, .. } in self.carriers(tenant, called, draw.draw) {
-            push_gateway(&mut targets, gateway, &escape(&gateway.identity.sent(called)), None, draw);
-        }
-        targets
     }
 
     /// Whether a call to this user, or service URN, is an emergency call, however it is written.
@@ -279,7 +275,7 @@ pub(crate) struct Draw<'a> {
 }
 
 /// The called number in the form that its caller's identity policy demands, or 484.
-fn number_called(written: &str, identity: &Identity) -> Result<String, Reject> {
+pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<String, Reject> {
     let dialled = Dialled::read(written);
     match dialled {
         Dialled::Nonsense => return Err(Reject::NoNumber { written: clipped(written) }),

@@ -164,8 +164,10 @@ const CHARTS: &str = "set -e; mkdir -p \"$1\"; cd \"$1\"; pip='python3 -m pip in
                       python3 -m zipfile -e package/lib/layer.zip package; \
                       install -m 755 package/helm/helm helm; rm -r layer package";
 
-/// The two after Sippy's B2BUA are what it needs.
-const PYTHON: [(&str, &str); 5] = [
+/// The two after Sippy's B2BUA are what it needs; cffi is for pylibsrtp.
+const PYTHON: [(&str, &str); 7] = [
+    ("pylibsrtp", "1.1.0"),
+    ("cffi", "2.1.1"),
     ("pjsua2-python", "2.15.1.post1"),
     ("sippy", "2.5.0"),
     ("elperiodic", "1.5.2"),

@@ -52,6 +52,9 @@ fn a_node_that_stops_without_a_majority_hands_over_when_there_is_one_again() {
     // This is committed right after the drain, so the node has to request that again.
     ladder.the_node_that_carries_the_calls_is_resumed();
     ladder.the_nodes_hear_each_other_again();
+    // These telephones send no media, so the next holder probes them.
+    ladder.pbx().within(Duration::from_secs(20)).hears("OPTIONS").answers(200);
+    ladder.carrier().hears("OPTIONS").answers(200);
     // Past the 30 s after which the node ends the calls that it still has.
     ladder.pbx().hears_nothing(Duration::from_secs(40));
     assert_ne!(ladder.carrying_node(), first, "another node has the home");

@@ -19,10 +19,11 @@ fn answered_then_the_node_dies() {
 
     ladder.after(Duration::from_secs(2));
     ladder.the_node_that_carries_the_calls_dies();
-    ladder.pbx().hears_nothing(Duration::from_secs(3));
-    ladder.carrier().hears_nothing(Duration::from_secs(3));
+    ladder.pbx().hears_nothing(Duration::from_secs(4));
+    // These telephones send no media, so each is probed once.
+    ladder.pbx().within(Duration::from_secs(3)).hears("OPTIONS").answers(200);
+    ladder.carrier().hears("OPTIONS").answers(200).hears_nothing(Duration::from_secs(40));
     assert_ne!(ladder.carrying_node(), first, "another node has the home");
-
     ladder.pbx().sends("BYE"); //                                           F10
     ladder.carrier().hears("BYE").answers(200); //                          F11 F12
     ladder.pbx().hears("200"); //                                           F13

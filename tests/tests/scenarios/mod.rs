@@ -27,6 +27,7 @@ mod t30_doctor;
 mod t30_explain;
 mod t30_flow;
 mod t30_identity;
+mod t30_libsrtp;
 mod t30_otlp;
 mod t30_redirect;
 mod t30_srtp;

@@ -124,6 +124,7 @@ impl Relay {
     fn new() -> Relay {
         let at = |last: u8, port: u16| SocketAddr::from(([127, 0, 0, last], port));
         let side = |port: u16, peer: SocketAddr| SideConfig {
+            learned: None,
             local: at(1, port),
             remote: Some(RelayRemote { rtp: peer, rtcp: peer }),
             latch: None,

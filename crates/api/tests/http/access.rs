@@ -24,7 +24,9 @@ impl Bench {
 
     /// Waits until the cluster, which was just founded, has agreed on what this program knows.
     pub(super) async fn agreed(&self) {
-        while self.get("/v1/status").await.json()["apply_version"].as_u64() < Some(8) {
+        while self.get("/v1/status").await.json()["apply_version"].as_u64()
+            < Some(cluster::APPLY_VERSION.into())
+        {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
     }
@@ -322,4 +324,84 @@ async fn where_no_token_is_needed_one_that_is_shown_counts() {
     let token = bench.token("looks", "read", None).await;
     assert_eq!((ask(&token).await, ask("anything").await), (403, 401));
     assert_eq!(bench.get("/v1/tokens").await.status, 200);
+}
+
+const TOML: &str = "Content-Type: application/toml\r\n";
+
+#[tokio::test]
+async fn a_tenant_cannot_deliver_calls_to_a_gateway_or_the_cluster() {
+    let bench = Bench::shared().await;
+    let token = bench.token("own", "admin", Some("house")).await;
+    let cluster = format!("sip:+88212345678@{}", bench.sip);
+    for (target, status) in
+        [("sip:+88212345678@127.0.0.9:5070", 403), (&cluster, 403), ("sip:192.0.2.8", 200)]
+    {
+        let file = format!("[[number]]\ne164 = \"+31201234567\"\ntrunk = \"t\"\ndelivery = [\"{target}\"]\n");
+        let answer = bench.as_bearer(&token, "POST", "/v1/apply", TOML, &file).await;
+        assert_eq!(answer.status, status, "{target}: {}", answer.body);
+    }
+}
+
+#[tokio::test]
+async fn apply_warns_of_what_only_the_cluster_shows() {
+    let bench = Bench::shared().await;
+    let warnings = async |file: &str| {
+        bench.ask("POST", "/v1/apply", "application/toml", file).await.json()["warnings"].to_string()
+    };
+    let trunk = |name: &str| format!("[[trunk]]\nname = \"{name}\"\naccess.networks = [\"192.0.2.7/32\"]\n");
+    for (name, is_tied) in [("first", false), ("first", false), ("second", true)] {
+        assert_eq!(
+            warnings(&trunk(name)).await.contains("192.0.2.7/32 is also trunk `first`"),
+            is_tied,
+            "{name}"
+        );
+    }
+    let moved = warnings("[[number]]\ne164 = \"+31201234567\"\ntrunk = \"b\"\n").await;
+    assert!(moved.contains("number +31201234567 moves from tenant `house` to tenant `barn`"), "{moved}");
+}
+
+#[tokio::test]
+async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
+    let bench = Bench::shared().await;
+    let bind = async |at| tokio::net::UdpSocket::bind((at, 0)).await.expect("loopback");
+    let (carrier, pbx) = (bind("127.0.0.4").await, bind("127.0.0.5").await);
+    let (from, to) = (carrier.local_addr().expect("bound"), pbx.local_addr().expect("bound"));
+    let file = format!(
+        "[[gateway]]\nname = \"wholesale\"\ntargets = [\"sip:{from}\"]\nprobe.interval = \"0s\"\n\
+         [[trunk]]\nname = \"t\"\ntenant = \"house\"\ndelivery.targets = [\"sip:{to}\"]\nprobe.interval = \"0s\"\n"
+    );
+    assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", &file).await.status, 200);
+    let token = bench.token("own", "read", Some("house")).await;
+    let invite = format!(
+        "INVITE sip:+31201234567@{0} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bKw\r\nMax-Forwards: 70\r\n\
+         From: <sip:+31687654321@{from}>;tag=w\r\nTo: <sip:+31201234567@{0}>\r\nCall-ID: w@wholesale\r\nCSeq: 1 INVITE\r\n\
+         P-Asserted-Identity: <sip:+31687654321@{from}>\r\nPrivacy: id\r\nContact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n",
+        bench.sip
+    );
+    carrier.send_to(invite.as_bytes(), bench.sip).await.expect("sent");
+    let asked = super::hears(&pbx, |text| text.starts_with("INVITE")).await.expect("the PBX is called");
+    let own = async |path: &str| bench.as_bearer(&token, "GET", path, "", "").await.body;
+    let check = async |path: &str| {
+        let (all, own) = (bench.get(path).await.body, own(path).await);
+        assert!(all.contains("687654321") && all.contains("wholesale"), "{path}: {all}");
+        assert!(own.contains("+31201234567"), "{path}: {own}");
+        assert!(["687654321", "wholesale", "127.0.0.4"].iter().all(|it| !own.contains(it)), "{path}: {own}");
+    };
+    check("/v1/calls").await;
+    let id = bench.get("/v1/calls").await.json()["items"][0]["id"].as_str().expect("an id").to_owned();
+    let fields = asked
+        .split_inclusive("\r\n")
+        .filter(|it| ["Via", "From", "To", "Call-ID", "CSeq"].iter().any(|name| it.starts_with(name)));
+    let busy = format!("SIP/2.0 486 Busy\r\n{}Content-Length: 0\r\n\r\n", fields.collect::<String>());
+    pbx.send_to(busy.as_bytes(), bench.sip).await.expect("sent");
+    while bench.get(&format!("/v1/cdrs/{id}")).await.status != 200 {
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+    for path in [format!("/v1/cdrs/{id}"), format!("/v1/cdrs?id={id}"), format!("/v1/trace/{id}")] {
+        check(&path).await;
+    }
+    // Nor can it try numbers until one is found.
+    for path in ["/v1/cdrs?number=0687654321", "/v1/trace/0687654321"] {
+        assert!(!own(path).await.contains(&id), "{path}");
+    }
 }

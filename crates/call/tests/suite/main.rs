@@ -19,6 +19,7 @@ mod t30_special;
 mod t30_srtp;
 mod t30_ways;
 mod t50_faults;
+mod t50_networks;
 mod t50_offers;
 mod t50_overdue;
 mod t50_rehome;

@@ -1,6 +1,6 @@
 //! Digest on both legs: a gateway that asks for our password, and a caller whose proof was used before.
 
-use auth::{Ha1, Offered};
+use auth::Offered;
 use call::Outcome;
 use trunk::{Account, Gateway, Secret};
 
@@ -40,7 +40,6 @@ fn a_gateway_that_asks_for_credentials_gets_them_after_they_are_on_record() {
     let again = w.expect(CALLEE, "INVITE");
     let line = again.get("Proxy-Authorization");
     assert_eq!((field(&line, "username"), field(&line, "nc")), ("acct-1".to_owned(), "00000001".to_owned()));
-    let ha1 = Ha1::new("acct-1", "carrier.example", "canary");
     let offered = Offered {
         realm: b"carrier.example",
         nonce: b"n1",
@@ -51,7 +50,7 @@ fn a_gateway_that_asks_for_credentials_gets_them_after_they_are_on_record() {
     };
     let (uri, cnonce) = (field(&line, "uri"), field(&line, "cnonce"));
     let expected =
-        auth::respond("acct-1", &ha1, &offered, b"INVITE", uri.as_bytes(), 1, cnonce.as_bytes()).unwrap();
+        auth::respond("acct-1", "canary", &offered, b"INVITE", uri.as_bytes(), 1, cnonce.as_bytes()).unwrap();
     assert_eq!(field(&line, "response").into_bytes(), expected.response);
     // I-39: the record has the challenge, and not the password.
     assert!(!format!("{:?}", w.record).contains("canary"));

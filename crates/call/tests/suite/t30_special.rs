@@ -216,7 +216,7 @@ fn invite_ack() -> String {
 }
 
 #[test]
-fn an_update_that_overtakes_the_commit_of_the_answer_is_told_to_come_again() {
+fn an_update_that_overtakes_the_commit_of_the_answer_waits_for_it() {
     let mut w = World::new();
     let invite = invited(&mut w);
     w.receive(CALLEE, &response(&invite, "180 Ringing", "b1", CONTACT, ""));
@@ -224,11 +224,11 @@ fn an_update_that_overtakes_the_commit_of_the_answer_is_told_to_come_again() {
     w.commit_all();
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
     w.receive(CALLER, &from_caller(&ringing, "UPDATE", 2, ""));
-    // 481 would have the caller end its call (RFC 3261 §12.2.1.2).
-    assert_eq!(w.expect(CALLER, "SIP/2.0 500").get("Retry-After"), "1");
+    w.expect_silence();
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect(CALLER, "SIP/2.0 200");
+    assert_eq!(w.expect(CALLER, "SIP/2.0 200").get("CSeq"), "2 UPDATE");
 }
 
 #[test]

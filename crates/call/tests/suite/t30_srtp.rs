@@ -126,8 +126,9 @@ fn keys_do_not_travel_in_clear() {
         w.commit();
         w.expect(CALLER, expected);
         if expected == "SIP/2.0 100" && callee == Srtp::Required {
+            // The carrier that demands keys gets nothing; the next one takes the call.
             w.commit();
-            assert!(w.expect(CALLER, "SIP/2.0 488").text.contains("keys travel under TLS alone"));
+            assert!(w.expect(SECOND, "INVITE").body().contains("RTP/AVP"));
         } else if expected == "SIP/2.0 100" {
             assert!(w.expect(CALLEE, "INVITE").body().contains("RTP/AVP"));
         }

@@ -260,7 +260,13 @@ pub static PLANTS: &[Plant] = &[
         "I-49, RFC 3261 section 7.5",
     )
     .within("--manner ping"),
-    plant("followers-sleep-on", "a follower whose leader grants nothing gets no ticks again", "healing"),
+    plant("followers-sleep-on", "a follower never stands for election", "healing"),
+    plant("election-timer-fixed", "a voter waits no longer after a vote that made no leader", "I-59")
+        .within("--only far-apart"),
+    plant("emergency-needs-the-log", "a node that can't write its log refuses an emergency call", "I-27"),
+    plant("forward-without-payer", "a leg that a delivery list forwards names no payer", "I-58"),
+    plant("moved-peer-not-followed", "requests go to the port that a peer behind NAT has left", "I-19")
+        .within("--only nat-rebinding"),
     plant("votes-in-one-zone", "votes are given without a look at zones", "healing"),
     plant("log-overstated", "a candidate says that its log is longer than any", "I-45"),
     plant("batch-at-own-time", "each node applies a batch at its own civil time", "I-46"),

@@ -26,6 +26,7 @@ fn remote(rtp: &str) -> RelayRemote {
 
 fn side(local: &str, signalled: Option<&str>, latch: Option<&str>) -> SideConfig {
     SideConfig {
+        learned: None,
         local: addr(local),
         remote: signalled.map(remote),
         latch: latch.map(|ip| ip.parse().expect("literal")),
@@ -315,6 +316,7 @@ fn any_address() -> impl Strategy<Value = SocketAddr> {
 fn any_side() -> impl Strategy<Value = SideConfig> {
     let remote = prop::option::of((any_address(), any_address()));
     (remote, prop::option::of(0..4_u8)).prop_map(|(remote, latch)| SideConfig {
+        learned: None,
         local: SocketAddr::from(([198, 51, 100, 7], 10_000)),
         remote: remote.map(|(rtp, rtcp)| RelayRemote { rtp, rtcp }),
         latch: latch.map(|ip| IpAddr::from([192, 0, 2, ip])),

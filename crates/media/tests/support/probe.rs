@@ -10,6 +10,7 @@ use media::{Component, RelaySession, Verdict, is_rtcp, read_rtp};
 /// Feeds packets that are cut from `bytes`: two bytes say side, component, source, time and length.
 pub fn packets(bytes: &[u8]) {
     let side = |port, remote: [u8; 4], latch| SideConfig {
+        learned: None,
         local: SocketAddr::from(([198, 51, 100, 7], port)),
         remote: Some(RelayRemote {
             rtp: SocketAddr::from((remote, 4000)),

@@ -145,7 +145,14 @@ impl Actor for CallActor {
         }
         if let Some(call) = &mut state.call {
             match msg {
-                Msg::Input(input) => call.handle(now, wall, *input),
+                Msg::Input(input) => {
+                    call.handle(now, wall, *input);
+                    if self.calls.site.config.keeps_at(state.home.media)
+                        && self.calls.common.lease.is_cut_off()
+                    {
+                        call.handle(now, wall, Input::CutOff);
+                    }
+                }
                 Msg::Due => {
                     if std::mem::take(&mut state.unheard) {
                         call.heard_again(now);
@@ -266,6 +273,11 @@ impl CallActor {
                     let (now, wall) = self.time(state.since);
                     call.handle(now, wall, Input::Ports(more));
                 }
+                Output::Relay(RelayChange::Count) => {
+                    let counted = media::counted(&self.calls.site, self.calls.session(state.id));
+                    let (now, wall) = self.time(state.since);
+                    call.handle(now, wall, counted);
+                }
                 Output::Relay(change) => self.relay(me, state.id, &state.home, &state.committer, change),
                 Output::Event(event) => self.calls.note(state.id, event),
                 Output::Ended(remains) => ended = Some(remains),
@@ -311,7 +323,7 @@ impl CallActor {
                 }
             }
             // Answered where it is asked.
-            RelayChange::Add(..) => {}
+            RelayChange::Add(..) | RelayChange::Count => {}
             RelayChange::Speak(index, speech) => {
                 if let Some((session, _)) = self.calls.media(id) {
                     self.calls.site.world.relay.speak(session.stream(index), speech.map(|speech| *speech));

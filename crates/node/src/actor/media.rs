@@ -157,10 +157,21 @@ pub(crate) fn set(site: &Site, home: &Home, session: Session, index: u8, mut ent
     }
 }
 
+/// Which peers of a session have sent packets, RTCP included.
+pub(crate) fn counted(site: &Site, session: Option<Session>) -> Input {
+    let streams = (0..16u8).map_while(|index| site.world.relay.figures(session?.stream(index)));
+    let has_sent = |it: &SideFigures| it.packets + it.rtcp > 0;
+    let (ingress, egress) = streams
+        .fold((false, false), |all, it| (all.0 || has_sent(&it.ingress), all.1 || has_sent(&it.egress)));
+    Input::Counted { ingress, egress }
+}
+
 impl MediaActor {
     fn noticed(&self, session: Session, event: RelayEvent) {
         let input = match event {
-            RelayEvent::Latched { side, remote, .. } => Input::Latched(side_of(side), remote.rtp),
+            RelayEvent::Latched { id, side, remote } => {
+                Input::Latched(side_of(side), Session::index_of(id), remote.rtp)
+            }
             RelayEvent::Silent { side, .. } => Input::Silent(side_of(side)),
             RelayEvent::Mark { id, side, mark } => {
                 Input::Mark(Mark::of(side_of(side), Session::index_of(id), mark))

@@ -74,7 +74,15 @@ fn free() -> SocketAddr {
 }
 
 fn side(local: SocketAddr, peer: &Peer) -> SideConfig {
-    SideConfig { local, remote: Some(peer.remote()), latch: None, sends: true, receives: true, keys: None }
+    SideConfig {
+        learned: None,
+        local,
+        remote: Some(peer.remote()),
+        latch: None,
+        sends: true,
+        receives: true,
+        keys: None,
+    }
 }
 
 struct World {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use auth::{Ha1, Offered};
+use auth::Offered;
 
 use super::bench::{header, request};
 use super::{Bench, Peer};
@@ -59,9 +59,8 @@ impl User<'_> {
             stale: false,
         };
         let uri = "sip:+493012345678@127.0.0.1";
-        let ha1 = Ha1::new(self.name, field(challenge, "realm"), self.password);
         let (method, uri_bytes, uses) = (method.as_bytes(), uri.as_bytes(), count.unwrap_or_default());
-        let said = auth::respond(self.name, &ha1, &offered, method, uri_bytes, uses, b"0a4f113b")
+        let said = auth::respond(self.name, self.password, &offered, method, uri_bytes, uses, b"0a4f113b")
             .expect("a known challenge");
         let header = if method == b"REGISTER" { "Authorization" } else { "Proxy-Authorization" };
         let counted = count.map(|count| format!(", qop=auth, nc={count:08x}, cnonce=\"0a4f113b\""));
@@ -430,7 +429,7 @@ async fn i27_neither_a_neighbours_ban_nor_a_shortage_refuses_an_emergency_call()
 
 /// Threat 1: a trunk whose accounts may come from anywhere tells a scanner nothing; who wants something is asked who it is.
 #[tokio::test]
-async fn a_trunk_that_is_open_to_any_source_answers_no_options() {
+async fn a_trunk_that_is_open_to_any_source_challenges_options_as_it_does_an_invite() {
     let bench = Bench::with(&ACCOUNTS.replace("networks = [\"127.0.0.5/32\"]\n", "")).await;
     let stranger = Peer::bind("127.0.0.7:0".parse().expect("literal")).await;
     for (name, to) in [("options", "<sip:127.0.0.1>"), ("tagged", "<sip:127.0.0.1>;tag=x")] {
@@ -438,7 +437,8 @@ async fn a_trunk_that_is_open_to_any_source_answers_no_options() {
     }
     stranger.send(bench.sip, "OPTIONS junk\r\n\r\n").await;
     let counters = bench.node.counters();
-    bench.until("three are dropped", || counters.drops(crate::metrics::Drop::UnknownSource) == 3).await;
+    bench.until("two are dropped", || counters.drops(crate::metrics::Drop::UnknownSource) == 2).await;
+    stranger.expect("SIP/2.0 407").await;
     assert!(stranger.is_silent());
     stranger.send(bench.sip, &invite("asks", 1, stranger.at)).await;
     stranger.expect("SIP/2.0 407").await;

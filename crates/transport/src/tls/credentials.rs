@@ -20,6 +20,7 @@ use rustls::{
 use thiserror::Error;
 
 use super::Names;
+use super::pinned::{Clients, Pinned};
 
 /// What `[sip.tls]` names, as the files hold it.
 #[derive(Clone)]
@@ -90,6 +91,7 @@ pub(super) struct Credentials {
     pub(super) server: Arc<ServerConfig>,
     client: ClientConfig,
     verifier: Option<Arc<WebPkiServerVerifier>>,
+    pinned: Pinned,
     pub(super) expires: Option<WallTime>,
 }
 
@@ -109,10 +111,16 @@ impl Credentials {
         };
         let expires = chain.first().and_then(|own| super::validity::expires(own));
         let civil: Arc<dyn TimeProvider> = Arc::new(Civil(clock.clone()));
+        let pinned_in = |file: Option<&[u8]>| Pinned::new(file.and_then(certificates).unwrap_or_default());
+        let pinned = pinned_in(match &files.authorities {
+            Authorities::File(file) => Some(file),
+            Authorities::System(_) => files.client_ca.as_deref(),
+        });
+        let clients = clients.map(|roots| (roots, pinned_in(files.client_ca.as_deref())));
         let server = server(&provider, &civil, (chain.clone(), key.clone_key()), clients)?;
         let client = client(&provider, &civil, (chain, key))?;
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(servers), provider).build().ok();
-        Ok(Credentials { server: Arc::new(server), client, verifier, expires })
+        Ok(Credentials { server: Arc::new(server), client, verifier, pinned, expires })
     }
 
     /// What a connection to a peer of these names is made with, and the name that it is asked for (RFC 6066 §3).
@@ -121,7 +129,11 @@ impl Credentials {
         let name =
             names.first().ok_or_else(|| io::Error::other("nothing says by which name to verify it"))?;
         let mut config = self.client.clone();
-        config.dangerous().set_certificate_verifier(Arc::new(OneOf { names: names.clone(), verifier }));
+        config.dangerous().set_certificate_verifier(Arc::new(OneOf {
+            names: names.clone(),
+            verifier,
+            pinned: self.pinned.clone(),
+        }));
         Ok((Arc::new(config), name))
     }
 }
@@ -132,16 +144,16 @@ fn server(
     provider: &Arc<CryptoProvider>,
     civil: &Arc<dyn TimeProvider>,
     (chain, key): Own,
-    clients: Option<RootCertStore>,
+    clients: Option<(RootCertStore, Pinned)>,
 ) -> Result<ServerConfig, TlsError> {
     let builder = ServerConfig::builder_with_details(provider.clone(), civil.clone())
         .with_safe_default_protocol_versions()?;
     let builder = match clients {
         None => builder.with_no_client_auth(),
-        Some(roots) => {
+        Some((roots, pinned)) => {
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
             let verifier = verifier.build().map_err(|_| TlsError::Authority("client_ca"))?;
-            builder.with_client_cert_verifier(verifier)
+            builder.with_client_cert_verifier(Arc::new(Clients(verifier, pinned)))
         }
     };
     let mut config = builder.with_single_cert(chain, key).map_err(mismatch)?;
@@ -206,6 +218,7 @@ impl TimeProvider for Civil {
 struct OneOf {
     names: Names,
     verifier: Arc<WebPkiServerVerifier>,
+    pinned: Pinned,
 }
 
 impl ServerCertVerifier for OneOf {
@@ -224,7 +237,15 @@ impl ServerCertVerifier for OneOf {
                 break;
             }
         }
-        result
+        match result {
+            Err(error) if self.pinned.excuses(certificate, &error) => {
+                match self.names.are_proved_by(certificate) {
+                    true => Ok(ServerCertVerified::assertion()),
+                    false => Err(CertificateError::NotValidForName.into()),
+                }
+            }
+            result => result,
+        }
     }
 
     fn verify_tls12_signature(

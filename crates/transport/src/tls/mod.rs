@@ -6,6 +6,7 @@ mod budget;
 mod credentials;
 mod names;
 mod network;
+mod pinned;
 mod stream;
 mod validity;
 
@@ -112,6 +113,9 @@ pub(crate) fn advice(error: &io::Error) -> Option<&'static str> {
         Error::InvalidCertificate(
             Bad::Expired | Bad::ExpiredContext { .. } | Bad::NotValidYet | Bad::NotValidYetContext { .. },
         ) => "its certificate is not valid today: its operator must renew it, unless the clock here is wrong",
+        error if pinned::is_ca_as_end_entity(error) => {
+            "its certificate is self-signed: add that certificate to the file of sip.tls.ca"
+        }
         Error::AlertReceived(_) => "it refuses us: does it know the authority of sip.tls.certificate?",
         Error::InvalidMessage(_) => "it does not speak TLS there: is the port right?",
         _ => "try `openssl s_client -connect` from here",

@@ -542,6 +542,7 @@ fn fr31_a_target_over_ipv6_is_passed_over_where_it_is_off() {
 
 fn at_desk(last: u8, route: &[&str]) -> Registered {
     Registered {
+        is_source: false,
         uri: format!("sip:desk@192.168.1.{last}"),
         host: Host::Ip([203, 0, 113, last].into()),
         port: Some(40_000),

@@ -121,6 +121,8 @@ pub struct World {
     pub ended: bool,
     /// How often it said that it ended.
     pub endings: usize,
+    /// Whether the call has asked which peers send media.
+    pub is_counting: bool,
     /// What it left behind when it ended.
     pub remains: Vec<call::Remains>,
     /// The names of the changes that were committed, in order.
@@ -348,6 +350,7 @@ impl World {
             transport: transports[0],
             ended: false,
             endings: 0,
+            is_counting: false,
             remains: Vec::new(),
             committed: Vec::new(),
             unmeasured: false,
@@ -455,7 +458,7 @@ impl World {
                 let record = self.record.as_mut().expect("an admitted call");
                 if let Change::End(end) = &change {
                     let cdr = Cdr::ended(record, end, None, (node, node));
-                    let forwarding = Cdr::forwarding(record, &cdr);
+                    let forwarding = Cdr::forwarding(record, &cdr, true);
                     self.cdrs.push(cdr);
                     self.cdrs.extend(forwarding);
                     self.record = None;
@@ -490,6 +493,7 @@ impl World {
                 }
                 Output::Propose(command) => self.proposed.push_back(command),
                 Output::Event(event) => self.events.push(event),
+                Output::Relay(call::RelayChange::Count) => self.is_counting = true,
                 Output::Ended(remains) => {
                     self.ended = true;
                     self.endings += 1;
@@ -635,6 +639,8 @@ pub fn name_of(command: &CallCommand) -> &'static str {
             Change::Mark(_) => "Mark",
             Change::Ivr(_) => "Ivr",
             Change::Tagged(_) => "Tagged",
+            Change::Moved(..) => "Moved",
+            Change::Latched(..) => "Latched",
         },
     }
 }

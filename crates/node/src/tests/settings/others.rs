@@ -1,6 +1,6 @@
 //! Carriers, flows, emergency calls, and those who are asked about callers.
 
-use auth::{Ha1, Offered};
+use auth::Offered;
 
 use super::super::digest::field;
 use super::Table;
@@ -82,9 +82,9 @@ fn vouched(account: &str) -> (String, bool) {
         opaque: None,
         stale: false,
     };
-    let ha1 = Ha1::new(name, "carrier.example", "secret");
     let (uri, cnonce) = (field(&line, "uri").as_bytes(), field(&line, "cnonce").as_bytes());
-    let expected = auth::respond(name, &ha1, &offered, b"INVITE", uri, 1, cnonce).expect("a known challenge");
+    let expected =
+        auth::respond(name, "secret", &offered, b"INVITE", uri, 1, cnonce).expect("a known challenge");
     (name.to_owned(), field(&line, "response").as_bytes() == expected.response)
 }
 

@@ -61,7 +61,7 @@ pub fn main(words: &[&str]) -> io::Result<()> {
 
 fn side(local: SocketAddr, remote: SocketAddr, keys: Option<SideKeys>) -> SideConfig {
     let remote = RelayRemote { rtp: remote, rtcp: SocketAddr::new(remote.ip(), remote.port() + 1) };
-    SideConfig { local, remote: Some(remote), latch: None, sends: true, receives: true, keys }
+    SideConfig { learned: None, local, remote: Some(remote), latch: None, sends: true, receives: true, keys }
 }
 
 fn entry([ingress, egress]: [SideConfig; 2]) -> RelayEntry {

@@ -1,0 +1,134 @@
+//! Elections of the main group: a voter that has lost its leader asks the others whether they would vote (pre-vote), and
+//! stands if a majority would. So a node that lags or is cut off raises no term.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use ::machine::museum::planted;
+use ::machine::{Instant, Rng};
+use call::NodeId;
+use env::Purpose;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::VoteRequest;
+use openraft::type_config::TypeConfigExt as _;
+
+use super::election_timer::ElectionTimer;
+use super::frame::{Answer, Request};
+use super::network::overstate;
+use super::types::TypeConfig;
+use super::{Leader, Raft};
+
+/// One node's part in elections.
+pub(super) struct Election {
+    timer: Mutex<ElectionTimer>,
+    detect: Duration,
+}
+
+impl Election {
+    pub(super) fn new(detect: Duration, now: Instant) -> Election {
+        Election { timer: Mutex::new(ElectionTimer::new(detect, now)), detect }
+    }
+
+    fn timer(&self) -> MutexGuard<'_, ElectionTimer> {
+        self.timer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Stands whenever that is due, until Raft has ended. Rounds overlap: one that waits for a dead voter holds up no other.
+pub(super) async fn run(raft: Raft, mut chance: Rng) {
+    let (exchange, election) = (&raft.group.exchange, &raft.election);
+    let (mut rounds, mut next_round, mut draw) = (FuturesUnordered::new(), exchange.now(), chance.next_u64());
+    while raft.stopped().is_none() {
+        let now = exchange.now();
+        if raft.group.leader().0 == Leader::Me {
+            election.timer().led(now);
+        }
+        let due = election.timer().due(draw).max(next_round);
+        if now >= due {
+            draw = chance.next_u64();
+            next_round = now + election.timer().round(draw);
+            let is_asleep =
+                planted("followers-sleep-on") && matches!(raft.group.leader().0, Leader::Other(_));
+            if raft.has_vote() && raft.witness.has_asked() && !is_asleep {
+                rounds.push(TypeConfig::timeout(election.detect * VOTE_PATIENCE, pre_vote(&raft)));
+            }
+            continue;
+        }
+        let quiet_since = tokio::select! {
+            biased;
+            Some(Ok(Some(quiet_since))) = rounds.next() => quiet_since,
+            () = exchange.sleep_until(due) => continue,
+        };
+        if election.timer().quiet_since() == quiet_since {
+            rounds.clear();
+            election.timer().voted(exchange.now());
+            // If Raft has stopped, the node ends.
+            let _ = raft.group.raft.trigger().elect(false).await;
+        }
+    }
+}
+
+/// Asks the voters. If a majority would vote, gives since when nothing was heard of a leader when they were asked.
+async fn pre_vote(raft: &Raft) -> Option<Instant> {
+    let quiet_since = raft.election.timer().quiet_since();
+    let known = raft.group.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
+    let (own, last) = known.await.ok()?;
+    let vote = openraft::Vote::new(own.leader_id.term + 1, raft.node.0);
+    let configs =
+        raft.group.server.borrow_watched().membership_config.membership().get_joint_config().clone();
+    let others: BTreeSet<u64> = configs.iter().flatten().copied().filter(|it| *it != raft.node.0).collect();
+    let ask = |voter: u64| async move {
+        let request = Request::PreVote(VoteRequest::new(vote, last));
+        let request = if planted("log-overstated") { overstate(request) } else { request };
+        let Some(Answer::Voted(answer)) = raft.group.exchange.open(voter).once(Purpose::Raft, request).await
+        else {
+            return None;
+        };
+        // An older program refuses a term below its own. The election tells this node that term.
+        let is_ahead = answer.vote.leader_id.term > vote.leader_id.term && answer.last_log_id <= last;
+        (answer.vote_granted || is_ahead).then_some(voter)
+    };
+    let mut answers: FuturesUnordered<_> = others.into_iter().map(ask).collect();
+    let mut willing = BTreeSet::from([raft.node.0]);
+    while !configs.iter().all(|voters| voters.intersection(&willing).count() * 2 > voters.len()) {
+        willing.extend(answers.next().await?);
+    }
+    Some(quiet_since)
+}
+
+/// Answers a request of Raft's own, and keeps the timer by it.
+pub(super) async fn answer(raft: Raft, from: NodeId, mut request: Request) -> Option<Answer> {
+    let (now, (leader, term)) = (raft.group.exchange.now(), raft.group.leader());
+    let is_loyal = match leader {
+        Leader::Me => raft.acknowledged(term, now).is_some_and(|at| now.since(at) < raft.election.detect),
+        Leader::Other(_) | Leader::Unknown => raft.election.timer().is_loyal(now),
+    };
+    let (mut asked_with, is_vote) = (None, matches!(request, Request::Vote(_)));
+    match &mut request {
+        Request::Append(it) | Request::Mention(it) if it.vote.leader_id.term >= term => {
+            raft.election.timer().led(now)
+        }
+        Request::Chunk(_) | Request::Delivered(_) if leader == Leader::Other(from) => {
+            raft.election.timer().led(now)
+        }
+        // openraft's own lease never ends; this flag is what passes it.
+        Request::Vote(it) => it.leadership_transfer |= !is_loyal,
+        Request::PreVote(it) => asked_with = Some(it.last_log_id),
+        _ => {}
+    }
+    let mut answer = raft.group.clone().answer(from, request).await;
+    if let Some(Answer::Voted(it)) = &mut answer {
+        if let Some(last) = asked_with {
+            it.vote_granted = !is_loyal && last >= it.last_log_id;
+        } else if is_vote && it.vote_granted {
+            raft.election.timer().voted(raft.group.exchange.now());
+        }
+    }
+    answer
+}
+
+/// A vote is waited for so many times `cluster.detect`.
+pub(super) const VOTE_PATIENCE: u32 = 4;

@@ -1,0 +1,97 @@
+//! When a voter of the main group stands for election, and when it helps another to.
+//!
+//! openraft derives from one timeout how soon a leader is replaced, how long a vote may take, and how long a leader accepts
+//! writes. The first has to be short and the others longer than any link or disk, so this timer stands in for openraft's.
+
+use std::time::Duration;
+
+use machine::Instant;
+use machine::museum::planted;
+
+/// The waits double so often at most.
+const DOUBLINGS_MAX: u32 = 4;
+
+/// The election timer of one voter.
+#[derive(Debug)]
+pub(super) struct ElectionTimer {
+    detect: Duration,
+    /// When a leader's request last arrived, or a vote was cast.
+    quiet_since: Instant,
+    /// How many votes were cast since a leader's last request. None of them made a leader in time, so the waits double.
+    votes: u32,
+    /// Whether a leader or a candidate was heard of at all.
+    is_started: bool,
+}
+
+impl ElectionTimer {
+    pub(super) fn new(detect: Duration, now: Instant) -> ElectionTimer {
+        ElectionTimer { detect, quiet_since: now, votes: 0, is_started: false }
+    }
+
+    /// A request of the leader has arrived, or this node leads.
+    pub(super) fn led(&mut self, now: Instant) {
+        (self.quiet_since, self.votes, self.is_started) = (now.max(self.quiet_since), 0, true);
+    }
+
+    /// This node has voted, for itself or another.
+    pub(super) fn voted(&mut self, now: Instant) {
+        (self.quiet_since, self.votes, self.is_started) = (now, self.votes.saturating_add(1), true);
+    }
+
+    /// Until when no other candidate is helped: a leader is there, or may be about to be.
+    pub(super) fn is_loyal(&self, now: Instant) -> bool {
+        now < self.loyal_until()
+    }
+
+    /// When this node stands; `draw` spreads the voters. With the default `detect` that is after 130 to 160 ms of silence,
+    /// before the leases that it was granted have run out.
+    pub(super) fn due(&self, draw: u64) -> Instant {
+        self.loyal_until() + self.round(draw)
+    }
+
+    /// The time between two rounds of asking the others whether they would vote.
+    pub(super) fn round(&self, draw: u64) -> Duration {
+        self.share(100 + u32::try_from(draw % 60).unwrap_or(0))
+    }
+
+    /// When the last leader or candidate was heard of.
+    pub(super) fn quiet_since(&self) -> Instant {
+        self.quiet_since
+    }
+
+    fn loyal_until(&self) -> Instant {
+        let doublings = if planted("election-timer-fixed") { 0 } else { self.votes.min(DOUBLINGS_MAX) };
+        self.quiet_since + self.share(160) * (u32::from(self.is_started) << doublings)
+    }
+
+    fn share(&self, permille: u32) -> Duration {
+        (self.detect * permille / 1000).max(Duration::from_micros(u64::from(permille) * 25))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ms: u64) -> Instant {
+        Instant::from_nanos(ms * 1_000_000)
+    }
+
+    #[test]
+    fn the_wait_doubles_with_each_vote_until_a_leader_sends() {
+        let mut timer = ElectionTimer::new(Duration::from_millis(500), at(0));
+        assert!(!timer.is_loyal(at(0)));
+        timer.led(at(1_000));
+        assert_eq!(
+            (timer.due(0), timer.is_loyal(at(1_079)), timer.is_loyal(at(1_080))),
+            (at(1_130), true, false)
+        );
+        let waits = [160, 320, 640, 1_280, 1_280].map(|ms| at(2_050 + ms));
+        for due in waits {
+            timer.voted(at(2_000));
+            assert_eq!(timer.due(0), due);
+        }
+        timer.led(at(3_000));
+        assert_eq!(timer.due(0), at(3_130));
+    }
+}

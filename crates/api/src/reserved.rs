@@ -1,0 +1,81 @@
+//! Addresses that a tenant's token can't name as a SIP target. A carrier trusts what comes from the cluster, and so may
+//! the cluster itself: a call delivered there would be nobody's to pay.
+
+use std::net::IpAddr;
+
+use node::NodeHandle;
+use trunk::{Host, Resource, Resources, TargetSpec, Trunk};
+
+/// The names, addresses and SIP ports of the cluster, as far as this node knows them.
+pub(crate) struct OwnAddresses {
+    names: Vec<String>,
+    addresses: Vec<IpAddr>,
+    ports: Vec<u16>,
+}
+
+impl OwnAddresses {
+    pub(crate) fn of(node: &NodeHandle) -> OwnAddresses {
+        let config = node.config();
+        let floating: Vec<_> = node
+            .cluster()
+            .read(|state| state.homes().filter_map(|(_, home)| home.floating().cloned()).collect());
+        let names: Vec<String> = config.advertise.iter().chain([&config.domain]).cloned().collect();
+        let mut addresses: Vec<IpAddr> = config.listen.iter().map(|(_, at)| at.ip()).collect();
+        addresses.extend([config.media].into_iter().chain(config.media_advertise));
+        addresses.extend(names.iter().filter_map(|name| name.parse::<IpAddr>().ok()));
+        addresses.extend(floating.iter().map(|home| home.address));
+        addresses.extend(node.cluster().status().members.iter().filter_map(|member| Some(member.at?.ip())));
+        let floating_ports = floating.iter().flat_map(|home| &home.sip).map(|(_, port)| *port);
+        let ports = config.listen.iter().map(|(_, at)| at.port()).chain(floating_ports).collect();
+        OwnAddresses { names, addresses, ports }
+    }
+
+    /// A PBX may share a node's machine, where the provider has given its trunk that address.
+    fn has(&self, trunk: &Trunk, host: &Host, port: u16) -> bool {
+        match host {
+            Host::Name(name) => {
+                self.names.iter().any(|own| own.eq_ignore_ascii_case(name.trim_end_matches('.')))
+            }
+            Host::Ip(ip) => {
+                let ip = ip.to_canonical();
+                let is_own = ip.is_unspecified() || self.addresses.contains(&ip);
+                is_own
+                    && (self.ports.contains(&port)
+                        || !trunk.access.networks.iter().any(|it| it.contains(&ip)))
+            }
+        }
+    }
+}
+
+/// Why a tenant may not put `new` in place of `old`, if it adds such a target.
+pub(crate) fn refused(old: &Resource, new: &Resource, all: &Resources, own: &OwnAddresses) -> Option<String> {
+    let trunk = match new {
+        Resource::Trunk(trunk) => all.trunks.get(&trunk.name)?,
+        Resource::Number(number) => all.trunks.get(&number.trunk)?,
+        _ => return None,
+    };
+    let known = targets(old);
+    targets(new).into_iter().filter(|spec| !known.contains(spec)).find_map(|spec| {
+        let (host, port) = match spec {
+            TargetSpec::Sip(it) => (it.host.clone(), it.port.unwrap_or(it.transport().default_port())),
+            TargetSpec::Srv(domain) => (Host::Name(domain.clone()), 0),
+            _ => return None,
+        };
+        let what = format!("{} {}: {spec}", new.kind(), new.name());
+        if all.gate().names_gateway(trunk, &host, port) {
+            return Some(format!(
+                "{what} is the address of a gateway; to forward calls, write `number:` and the number"
+            ));
+        }
+        own.has(trunk, &host, port)
+            .then(|| format!("{what} is an address of this cluster; write `number:` and the number"))
+    })
+}
+
+fn targets(resource: &Resource) -> Vec<&TargetSpec> {
+    match resource {
+        Resource::Trunk(trunk) => trunk.delivery.targets.iter().chain(&trunk.delivery.failover).collect(),
+        Resource::Number(number) => number.delivery.iter().collect(),
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,101 @@
+//! A request inside a dialog is challenged, and is sent again with credentials (RFC 3261 §22.2, §22.3).
+
+use machine::Instant;
+use sip::{Framing, Message};
+use trunk::Party;
+
+use crate::abandoned::Abandoned;
+use crate::challenge::{ANSWERS_MAX, AccountAt, is_stale, lines, topmost};
+use crate::credentials::Vouched;
+use crate::dialogs::Dialogs;
+use crate::exchange::Kind;
+use crate::identity::Identity;
+use crate::queue::Queue;
+use crate::record::Side;
+use crate::setup::Setup;
+
+/// The parts of a call that answer such a challenge.
+pub(crate) struct Reproof<'a> {
+    pub identity: &'a mut Identity,
+    pub queue: &'a mut Queue,
+    pub dialogs: &'a mut Dialogs,
+    pub setup: &'a Setup,
+    pub abandoned: &'a Abandoned,
+}
+
+impl Reproof<'_> {
+    /// A request inside a dialog was challenged: it goes out again with credentials, if it may (§22.2, §22.3). Gives
+    /// whether it does; whoever asked for it need not know.
+    pub fn prove(&mut self, now: Instant, index: usize, response: &Message<'_>) -> bool {
+        response.status().and_then(lines).is_some() && self.prove_again(now, index, response).is_some()
+    }
+
+    fn prove_again(&mut self, now: Instant, index: usize, response: &Message<'_>) -> Option<()> {
+        let (challenges, by_proxy) = lines(response.status()?)?;
+        let exchange = self.dialogs.exchanges.get(index).filter(|exchange| exchange.kind != Kind::Cancel)?;
+        let (number, sent) = (exchange.number, exchange.sent.as_ref()?);
+        let (side, bytes, former) = (sent.side, sent.bytes.clone(), sent.cseq);
+        let has_body = !sent.body.is_empty();
+        let call_id = response.call_id().ok()?;
+        let at = self.identity.vouched.iter().position(|known| *known.call_id == *call_id);
+        let known = at.and_then(|at| self.identity.vouched.get(at));
+        let account = match known {
+            Some(known) => known.account.clone(),
+            None => {
+                self.account_at(side, call_id).or_else(|| self.abandoned.account(self.identity, call_id))?
+            }
+        };
+        self.identity.account(&account)?;
+        let realm = known.map(|known| known.challenge.realm.as_str());
+        let challenge = topmost(response, challenges, by_proxy, realm)?;
+        // A nonce that served another request may have had its time, whatever the carrier says of it. But the same request,
+        // asked again in spite of an answer, is refused, unless only its nonce was too old (RFC 7616 §3.3).
+        let before = known.map_or(0, |known| if known.asked.0 == number { known.asked.1 } else { 0 });
+        if before > 0 && !is_stale(response, challenges) || before >= ANSWERS_MAX {
+            return None;
+        }
+        let cseq = match self.dialogs.dialog_of(side, response) {
+            Some(dialog) => dialog.take_cseq().ok()?,
+            // A dialog that was ended as it began: its BYE is all that there is.
+            None => former + 1,
+        };
+        if side == Side::Egress && self.dialogs.legs.is_none() {
+            self.dialogs.spent = self.dialogs.spent.max(cseq);
+        }
+        let asked = (number, before + 1);
+        match at.and_then(|at| self.identity.vouched.get_mut(at)) {
+            Some(known) if known.challenge.nonce == challenge.nonce => known.asked = asked,
+            Some(known) => (known.challenge, known.since, known.asked) = (challenge, cseq, asked),
+            None => {
+                let call_id = call_id.into();
+                let vouched = Vouched { call_id, account, challenge, since: cseq, invite: None, asked };
+                self.identity.vouched.push(vouched);
+            }
+        }
+        let request = Message::parse(&bytes, Framing::Datagram).ok()?;
+        let method = request.method()?;
+        if let Some(dialog) = self.dialogs.dialog_of(side, response) {
+            dialog.sent_request(method, cseq, has_body);
+        }
+        self.dialogs.send_again(now, self.identity, self.queue, index, &request, cseq);
+        Some(())
+    }
+
+    /// With which account the far end of a dialog of this call knows us.
+    fn account_at(&self, side: Side, call_id: &[u8]) -> Option<AccountAt> {
+        let invitation = self.setup.invitation.as_ref().filter(|_| side == Side::Egress);
+        let series = invitation.and_then(|invitation| invitation.series);
+        let of_attempt = series.map(|(_, first)| self.identity.egress_call_id(first));
+        let of_leg = self.dialogs.legs.as_ref().map(|legs| legs.leg(side).dialog.state().call_id.as_bytes());
+        if of_leg != Some(call_id) && of_attempt.is_none_or(|own| own != *call_id) {
+            return None;
+        }
+        let targets =
+            invitation.and_then(|invitation| invitation.admit.as_ref()).map(|admit| &admit.plan.targets);
+        let asked = targets.zip(series).and_then(|(targets, (target, _))| targets.get(usize::from(target)));
+        match if side == Side::Ingress { &self.identity.party } else { self.identity.callee.as_ref()? } {
+            Party::Gateway { name } => asked.and_then(AccountAt::of).or_else(|| Some(AccountAt::first(name))),
+            Party::Trunk { .. } => None,
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Warnings about a change that only the resources of the whole cluster show.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use trunk::{Kind, Name, Resource, Resources};
+
+use crate::checks::{by_address, overlap, trunk_by_address};
+
+/// What is hardly meant about putting `set` into a cluster that has `all`: a source that another trunk or gateway claims
+/// already, and a number that changes tenant.
+pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
+    let mut warnings = shared_sources(set, all);
+    let in_set: BTreeMap<&Name, Option<&Name>> = set
+        .iter()
+        .filter_map(|it| match it {
+            Resource::Trunk(trunk) => Some((&trunk.name, trunk.tenant.as_ref())),
+            _ => None,
+        })
+        .collect();
+    let before = |trunk: &Name| all.trunks.get(trunk).map(|it| it.tenant.as_ref());
+    let whose =
+        |tenant: Option<&Name>| tenant.map_or_else(|| "no tenant".to_owned(), |it| format!("tenant `{it}`"));
+    for resource in set {
+        let (what, from, to) = match resource {
+            Resource::Number(new) => {
+                let from = all.numbers.get(&new.e164).and_then(|old| before(&old.trunk));
+                ("number", from, in_set.get(&new.trunk).copied().or_else(|| before(&new.trunk)))
+            }
+            Resource::Trunk(new) => ("every number of trunk", before(&new.name), Some(new.tenant.as_ref())),
+            _ => continue,
+        };
+        if let Some((from, to)) = from.zip(to).filter(|(from, to)| from.is_some() && from != to) {
+            warnings.push(format!("{what} {} moves from {} to {}", resource.name(), whose(from), whose(to)));
+        }
+    }
+    warnings
+}
+
+fn shared_sources(set: &[Resource], all: &Resources) -> Vec<String> {
+    let mut claimed: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (new, access) in set.iter().filter_map(|it| Some((it, by_address(it)?))) {
+        access.networks.iter().for_each(|network| claimed.entry(*network).or_default().push((new, access)));
+    }
+    if claimed.is_empty() {
+        return Vec::new();
+    }
+    // Those of the set were compared with each other when it was read.
+    let replaced: BTreeSet<(Kind, &str)> = set.iter().map(|it| (it.kind(), it.name())).collect();
+    let trunks = all.trunks.values().map(|it| (Kind::Trunk, it.name.as_str(), trunk_by_address(it)));
+    let others =
+        trunks.chain(all.gateways.values().map(|it| (Kind::Gateway, it.name.as_str(), Some(&it.access))));
+    let mut warnings = Vec::new();
+    for (kind, name, theirs) in others.filter(|(kind, name, _)| !replaced.contains(&(*kind, name))) {
+        let Some(theirs) = theirs else { continue };
+        for network in &theirs.networks {
+            let tied = claimed.get(network).into_iter().flatten().filter(|(_, ours)| overlap(ours, theirs));
+            warnings.extend(tied.map(|(new, _)| {
+                format!(
+                    "{} `{}`: {network} is also {kind} `{name}`: an address alone can't tell them apart",
+                    new.kind(),
+                    new.name()
+                )
+            }));
+        }
+    }
+    warnings
+}

@@ -1,0 +1,157 @@
+//! The one gate to the public network: whatever causes a leg there, a trunk's destination rules allow it and that trunk
+//! pays for it. Its limits, tariff and balance are applied where the leg is committed.
+
+use std::net::{IpAddr, SocketAddr};
+
+use ipnet::IpNet;
+use machine::museum::planted;
+
+use crate::dialled::Dialled;
+use crate::name::Name;
+use crate::number::escape;
+use crate::order::Order;
+use crate::party::Slot;
+use crate::redirect::{Forwarded, Redirected};
+use crate::reject::Reject;
+use crate::resource::{Gateway, Trunk};
+use crate::resources::Resources;
+use crate::routing::{Draw, number_called, push_gateway};
+use crate::target::{Host, SipTarget};
+
+/// Which gateways carry a leg.
+#[derive(Clone, Copy)]
+pub(crate) enum Via<'a> {
+    /// Those that the routes give.
+    Routes,
+    /// This one, with exactly this user in the Request-URI.
+    Gateway(&'a Gateway, &'a str),
+}
+
+/// The gate, over one snapshot of the resources.
+#[derive(Clone, Copy, Debug)]
+pub struct Gate<'a>(pub(crate) &'a Resources);
+
+impl<'a> Gate<'a> {
+    /// The targets of a leg from `trunk` to a number in canonical form, if its rules allow that.
+    pub(crate) fn outgoing(
+        self,
+        trunk: &Trunk,
+        called: &str,
+        via: Via<'_>,
+        draw: Draw<'_>,
+    ) -> Result<Order, Reject> {
+        trunk.destinations.check(called, trunk.identity.number_format)?;
+        let mut targets = Order::default();
+        match via {
+            Via::Gateway(gateway, user) => push_gateway(&mut targets, gateway, user, None, draw),
+            Via::Routes => {
+                for carried in self.0.carriers(trunk.tenant.as_ref(), called, draw.draw) {
+                    let user = carried.gateway.identity.sent(called);
+                    push_gateway(&mut targets, carried.gateway, &escape(&user), None, draw);
+                }
+            }
+        }
+        Ok(targets)
+    }
+
+    /// The same for a leg that `trunk` did not dial: each target names it as the payer, and takes `slots` of its limit.
+    pub(crate) fn forwarded(
+        self,
+        trunk: &Trunk,
+        called: &str,
+        via: Via<'_>,
+        slots: &[Slot],
+        draw: Draw<'_>,
+    ) -> Order {
+        let mut targets = self.outgoing(trunk, called, via, draw).unwrap_or_default();
+        if planted("forward-without-payer") {
+            return targets;
+        }
+        if draw.bindings.bills_forwards() {
+            let payer = Redirected::by_delivery(Forwarded {
+                trunk: trunk.name.clone(),
+                tenant: trunk.tenant.clone(),
+                called: called.to_owned(),
+                windows: vec![trunk.name.clone()],
+            });
+            for target in targets.iter_mut() {
+                target.slots.extend_from_slice(slots);
+                target.redirected = Some(Box::new(payer.clone()));
+            }
+        }
+        targets
+    }
+
+    /// The number in canonical form to which `trunk` transfers a call by REFER, if it may dial that.
+    ///
+    /// # Errors
+    /// What a call to it would be refused with.
+    pub fn transferred(self, trunk: &Trunk, written: &str) -> Result<String, Reject> {
+        if self.0.is_emergency(written) {
+            return Ok(written.to_owned());
+        }
+        let called = number_called(written, &trunk.identity)?;
+        if self.0.number(&called).is_none_or(|number| number.trunk != trunk.name) {
+            trunk.destinations.check(&called, trunk.identity.number_format)?;
+        }
+        Ok(called)
+    }
+
+    /// The gateway through which a SIP target dials a number: it has a target at that host and port, which is not `trunk`'s.
+    pub(crate) fn gateway_at(self, target: &SipTarget, trunk: &Trunk) -> Option<&'a Gateway> {
+        matches!(Dialled::read(target.user.as_deref()?), Dialled::Number { .. }).then_some(())?;
+        let Some(ip) = target.host.ip() else {
+            let mut gateways = self.0.gateways.values().map(|it| &**it);
+            return gateways.find(|it| it.targets.iter().any(|own| own.host == target.host));
+        };
+        let port = target.port.unwrap_or_else(|| target.transport().default_port());
+        self.0
+            .index
+            .gateway_at(SocketAddr::new(ip, port))
+            .filter(|_| claim(trunk, ip) < IpNet::from(ip).prefix_len())
+    }
+
+    /// Whether an address belongs to a gateway of the provider or of another tenant, and not to `trunk`. A carrier trusts what
+    /// comes from our addresses, so a trunk's calls are not delivered there.
+    pub fn is_carrier_address(self, trunk: &Trunk, ip: IpAddr) -> bool {
+        let is_foreign = |it: &Gateway| it.tenant.is_none() || it.tenant != trunk.tenant;
+        self.0.index.gateways_at(ip).any(|(gateway, length)| is_foreign(gateway) && length > claim(trunk, ip))
+    }
+
+    /// The tenants of the gateways at an address and port, unless a trunk of `tenant` has a better claim to it.
+    pub fn carriers_at(self, ip: IpAddr, port: u16, tenant: &Name) -> Vec<Option<&'a Name>> {
+        if let Some(gateway) = self.0.index.gateway_at(SocketAddr::new(ip, port)) {
+            return vec![gateway.tenant.as_ref()];
+        }
+        let own = self.0.index.claim_of(tenant, ip);
+        self.0
+            .index
+            .gateways_at(ip)
+            .filter(|(_, length)| *length > own)
+            .map(|(it, _)| it.tenant.as_ref())
+            .collect()
+    }
+
+    /// Whether a target of `trunk` names any gateway, by address or by name.
+    pub fn names_gateway(self, trunk: &Trunk, host: &Host, port: u16) -> bool {
+        let name = match host {
+            Host::Ip(ip) => {
+                let is_target = self.0.index.gateway_at(SocketAddr::new(*ip, port)).is_some();
+                return is_target
+                    || self.0.index.gateways_at(*ip).any(|(_, length)| length > claim(trunk, *ip));
+            }
+            Host::Name(name) => name.trim_end_matches('.'),
+        };
+        let is_same = |other: &str| other.trim_end_matches('.').eq_ignore_ascii_case(name);
+        self.0.gateways.values().any(|gateway| {
+            gateway.targets.iter().any(|target| matches!(&target.host, Host::Name(own) if is_same(own)))
+                || gateway.access.hosts.iter().any(|own| is_same(own))
+        })
+    }
+}
+
+/// The length of the longest network of a trunk that has this address; 0 without one.
+fn claim(trunk: &Trunk, ip: IpAddr) -> u8 {
+    let networks = trunk.access.networks.iter().filter(|network| network.contains(&ip.to_canonical()));
+    networks.map(IpNet::prefix_len).max().unwrap_or(0)
+}
