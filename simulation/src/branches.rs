@@ -163,6 +163,8 @@ fn name(command: &Command, phase: &str) -> String {
         Change::Mark(_) => "mark",
         Change::Ivr(_) => "flow",
         Change::Tagged(_) => "tagged",
+        Change::Moved(..) => "moved",
+        Change::Latched(..) => "latched",
     };
     format!("{phase}+{change}")
 }
@@ -195,6 +197,8 @@ fn plain(command: &Command) -> &'static str {
         Command::Edit(_) => "edit",
         Command::Certificate(_) => "certificate",
         Command::Seat(_) => "seat",
+        Command::Exhausted(_) => "exhausted",
+        Command::Unbind(..) => "unbind",
         Command::Shard(command) => match **command {
             ShardCommand::Wish(_) => "shard-wish",
             ShardCommand::Found { .. } => "shard-found",

@@ -9,6 +9,7 @@ mod disk;
 mod eavesdropper;
 mod entropy;
 pub mod fault;
+mod forwards;
 mod frames;
 mod guards;
 mod healing;

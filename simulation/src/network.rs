@@ -40,6 +40,8 @@ pub struct Wire {
     latency: Latency,
     tap: Mutex<Option<Tap>>,
     weather: Mutex<PacketFaults>,
+    /// The outside port of each socket whose NAT has rebound.
+    nat: Mutex<std::collections::BTreeMap<SocketAddr, u16>>,
     pub(crate) effects: Arc<Effects>,
     pub(crate) lines: Mutex<Lines>,
     pub(crate) guards: Arc<Guards>,
@@ -201,7 +203,19 @@ impl Wire {
         let state = State { rng: Some(rng), ports: 50_000, ..State::default() };
         let (changed, tap, lines) = (Notify::new(), Mutex::new(None), Mutex::default());
         let state = Mutex::new(state);
-        Arc::new(Wire { state, changed, clock, trace, latency, tap, weather, effects, lines, guards })
+        Arc::new(Wire {
+            state,
+            changed,
+            clock,
+            trace,
+            latency,
+            tap,
+            weather,
+            nat: Mutex::default(),
+            effects,
+            lines,
+            guards,
+        })
     }
 
     /// Delivers what is due, for as long as the world lasts.
@@ -318,11 +332,16 @@ impl Wire {
             self.effects.lost_to(&bytes);
             return;
         }
+        let from = lock(&self.nat).get(&from).map_or(from, |port| SocketAddr::new(from.ip(), *port));
         self.trace.datagram(now, ("put", life.node()), from, to, &bytes);
         let tap = lock(&self.tap).clone();
         if let Some(tap) = tap {
             tap(now, life, Way { from, to, line: None }, &bytes);
         }
+        let Some(to) = self.through_nat(to) else {
+            self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
+            return self.effects.harm(crate::fault::Kind::NatRebinding, &bytes);
+        };
         let mut weather = lock(&self.weather);
         if weather.is_fair() {
             drop(weather);
@@ -344,6 +363,22 @@ impl Wire {
                 self.push(state, at + late, tie, cargo);
             }
         }
+    }
+
+    /// The NAT before a socket gives it the next outside port.
+    pub(crate) fn rebind(&self, socket: SocketAddr) {
+        *lock(&self.nat).entry(socket).or_insert(socket.port()) += 1;
+    }
+
+    /// The socket that a datagram to this address reaches; none at a port that its NAT has left.
+    fn through_nat(&self, to: SocketAddr) -> Option<SocketAddr> {
+        let nat = lock(&self.nat);
+        let is_its = |(inside, outside): &(&SocketAddr, &u16)| {
+            inside.ip() == to.ip() && (inside.port()..=**outside).contains(&to.port())
+        };
+        nat.iter()
+            .find(is_its)
+            .map_or(Some(to), |(inside, outside)| (*outside == to.port()).then_some(*inside))
     }
 
     /// A message leaves on a stream.

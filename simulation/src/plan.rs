@@ -1,6 +1,7 @@
 //! What a run sets out to do: how many nodes, which homes, who calls whom and when, and what goes wrong. All of
 //! it follows from the seed; a shrunken run leaves out some of it.
 
+use crate::forwards;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -340,6 +341,9 @@ impl Plan {
         pbx.settings.access.networks = vec!["10.0.1.0/24".parse().expect("a network")];
         pbx.settings.limits.concurrent = Some(limit.unwrap_or(self.limit));
         pbx.settings.media = self.variety.trunk_media();
+        if self.faults.iter().any(|fault| fault.kind == Kind::NatRebinding) {
+            pbx.settings.media.nat = trunk::settings::Nat::Always;
+        }
         if let Some(account) = self.account() {
             pbx.accounts = vec![accounts::given(&account.username)];
             pbx.settings.access.auth = vec![AuthMethod::Digest];
@@ -352,6 +356,10 @@ impl Plan {
             let host = self.host_of(place);
             let over = if self.variety.is_callee_over_tcp(place) { ";transport=tcp" } else { "" };
             carrier.settings.media = self.variety.gateway_media();
+            if self.has_forwards() {
+                carrier.settings.identity.sent_prefixes =
+                    [(forwards::ALLOWED.to_owned(), PREFIX.to_owned())].into_iter().collect();
+            }
             let interval = if self.variety.watchful { PROBES / 4 } else { PROBES };
             carrier.settings.probe = Probe { interval, down_after: 2, up_after: 2 };
             if let Some(redirects) = self.variety.redirects {
@@ -371,7 +379,8 @@ impl Plan {
         let paid = self.prepaid().into_iter().flat_map(Prepaid::resources);
         let menu = if self.has_menu() { menus::resources(self) } else { Vec::new() };
         let all = [Resource::Trunk(Box::new(pbx))].into_iter().chain(forwarder).chain(carriers).chain(more);
-        let all = all.chain(paid).chain(menu);
+        let forwarded = if self.has_forwards() { forwards::resources(self) } else { Vec::new() };
+        let all = all.chain(paid).chain(menu).chain(forwarded);
         // As the node that is told keeps them.
         let seal = auth::Seal::new(&SECRET);
         all.map(|it| it.with_passwords_kept(DOMAIN, &seal)).collect()
@@ -391,6 +400,11 @@ impl Plan {
     /// Whether a menu takes every second call. An older program has none.
     pub const fn has_menu(&self) -> bool {
         self.variety.menus && !self.old
+    }
+
+    /// Whether numbers forward calls. An older program does not bill that.
+    pub const fn has_forwards(&self) -> bool {
+        self.variety.forwards && !self.old
     }
 
     /// The numbers of those who call for help, which all gateways carry.

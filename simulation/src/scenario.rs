@@ -202,7 +202,9 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let configs = (1..=plan.nodes).map(|id| (links(id), ppm(id), config(plan, id, plan::node(id)))).collect();
     let mut members = Members::found(&mut world, configs).await.expect("nodes start on empty disks");
     let first = members.alive().into_iter().next().expect("all are up");
-    while (plan.prepaid().is_some() || plan.has_menu()) && !first.cluster().read(State::has_balances) {
+    while (plan.prepaid().is_some() || plan.has_menu() || plan.has_forwards())
+        && !first.cluster().read(State::bills_forwards)
+    {
         tokio::time::sleep(STEP).await;
     }
     first.cluster().put(plan.resources(None)).await.expect("it was not fenced off").expect("good resources");

@@ -61,6 +61,8 @@ pub struct Variety {
     pub prepaid: Option<Prepaid>,
     /// Whether a menu takes every second call.
     pub menus: bool,
+    /// Whether three calls of four are to numbers of ours that forward them.
+    pub forwards: bool,
 }
 
 impl Variety {
@@ -111,6 +113,11 @@ impl Variety {
             },
             prepaid,
             menus: false,
+            forwards: crate::forwards::of(seed)
+                && redirects.is_none()
+                && accounts.is_none()
+                && prepaid.is_none()
+                && !emergencies,
         }
     }
 
@@ -138,6 +145,7 @@ impl Variety {
             manners: Manners::of([]),
             prepaid: None,
             menus: false,
+            forwards: false,
         }
     }
 
@@ -206,6 +214,7 @@ impl fmt::Display for Variety {
         f.write_str(if self.holds { ", callers hold" } else { "" })?;
         f.write_str(if self.emergencies { ", some call for help" } else { "" })?;
         f.write_str(if self.menus { ", a menu takes every second call" } else { "" })?;
+        f.write_str(if self.forwards { ", numbers forward most calls" } else { "" })?;
         match self.prepaid {
             Some(Prepaid::Calls(calls)) => write!(f, ", {calls} calls are paid")?,
             Some(Prepaid::Time) => f.write_str(", calls are paid by the second")?,

@@ -267,6 +267,7 @@ impl<'a> Site<'a> {
         let victim = victims.first().copied();
         match fault.kind {
             Kind::TcpReset | Kind::TcpHalfOpen => self.spoil_streams(fault),
+            Kind::FarApart | Kind::NatRebinding => super::distance::begin(self, fault),
             Kind::Crash => self.met_all(place, fault.kind, victims),
             Kind::CrashAtSync => self.armed.push((place, victims)),
             Kind::CrashOfTwo => {
@@ -410,6 +411,7 @@ impl<'a> Site<'a> {
                 met.into_iter().for_each(|node| self.ask(Command::Resume(call::NodeId(node))));
             }
             Kind::LimitLowered => self.put(None),
+            Kind::FarApart => super::distance::end(self),
             Kind::ShardSplit => shards::turn(&self.world.links, &met, crate::Links::heal),
             Kind::MemberAdded => met.into_iter().for_each(|node| self.send_away(node)),
             Kind::OldProgram => met.into_iter().for_each(|node| self.upgrade_again(node)),

@@ -1,5 +1,6 @@
 //! What may go wrong, each kind by its name: when, to whom, how much. All of it is drawn from the seed.
 
+mod distance;
 mod effects;
 mod inject;
 mod mistakes;
@@ -44,6 +45,10 @@ pub enum Kind {
     Flapping,
     /// Frames between two nodes take up to seconds.
     SlowLink,
+    /// All links and all disks are slow.
+    FarApart,
+    /// The NAT of a caller gives its SIP another port.
+    NatRebinding,
     /// A process dies and is started again.
     Crash,
     /// A process dies while its log is being written.
@@ -141,15 +146,15 @@ pub enum Kind {
 use Kind::{
     BitFlip, Cancel, ClockDrift, ClockJump, ClockWrong, CopyRestored, Corruption, Crash, CrashAtSync,
     CrashOfTwo, Delay, DiskFull, DiskLost, DiskWiped, DnsEmpty, DnsFlip, DnsNxdomain, DrainAndResume,
-    Duplication, Flapping, ForcedRemoval, FsyncError, Glare, GuardDead, GuardMute, IdReused, Isolation,
-    LateAnswer, LeaderDeposed, LimitLowered, LongPause, Loss, LostAck, MemberAdded, MemberRemoved, Mtu,
-    OldProgram, OneWay, Overload, PeerCut, PowerCut, ReadError, Reapplication, Refusal, Reinvite, Reordering,
-    Restart, RollingUpgrade, ShardCrash, ShardCrashAtInvite, ShardMoved, ShardSplit, ShortPause, SlowDisk,
-    SlowLink, TcpHalfOpen, TcpReset, TornWrite, WrongRemoved,
+    Duplication, FarApart, Flapping, ForcedRemoval, FsyncError, Glare, GuardDead, GuardMute, IdReused,
+    Isolation, LateAnswer, LeaderDeposed, LimitLowered, LongPause, Loss, LostAck, MemberAdded, MemberRemoved,
+    Mtu, NatRebinding, OldProgram, OneWay, Overload, PeerCut, PowerCut, ReadError, Reapplication, Refusal,
+    Reinvite, Reordering, Restart, RollingUpgrade, ShardCrash, ShardCrashAtInvite, ShardMoved, ShardSplit,
+    ShortPause, SlowDisk, SlowLink, TcpHalfOpen, TcpReset, TornWrite, WrongRemoved,
 };
 
 /// Each kind in its order, with its name and what it does.
-static CATALOGUE: [(Kind, &str, &str); 59] = [
+static CATALOGUE: [(Kind, &str, &str); 61] = [
     (Loss, "loss", "1-30 % of SIP datagrams are lost"),
     (Duplication, "duplication", "1-30 % of SIP datagrams come twice"),
     (Reordering, "reordering", "5-50 % of SIP datagrams are up to 200 ms late"),
@@ -163,6 +168,16 @@ static CATALOGUE: [(Kind, &str, &str); 59] = [
     (OneWay, "one-way", "one node does not hear another for 0.1-10 s"),
     (Flapping, "flapping", "a link between nodes breaks and heals every 20-400 ms"),
     (SlowLink, "slow-link", "frames between two nodes take up to 20 ms-1 s"),
+    (
+        FarApart,
+        "far-apart",
+        "all round trips take 60-150 ms and all writes up to 100 ms, and the leader dies",
+    ),
+    (
+        NatRebinding,
+        "nat-rebinding",
+        "the NAT of a caller gives its SIP another port, and drops what comes to the old one",
+    ),
     (Crash, "crash", "a process dies without a word; back after 0.2-8 s"),
     (CrashAtSync, "crash-at-sync", "a process dies while a write of its log is under way"),
     (TornWrite, "torn-write", "of the write that a crash met, a part is on disk"),

@@ -1,6 +1,7 @@
 //! What goes wrong in a run, drawn from its seed: a few troubles, each of one kind, which comes again and again. So
 //! kinds meet each other in many pairs, and each has its chance to meet something.
 
+use super::distance;
 use std::time::Duration;
 
 use machine::{Instant, Rng};
@@ -34,6 +35,9 @@ impl Mood {
 
 /// The faults of a run, by their beginning.
 pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
+    if distance::is_far_apart(plan) {
+        return distance::far_apart(plan);
+    }
     let mut faults = Vec::new();
     let (drawn, rare): (u64, &[Kind]) = match Mood::of(plan) {
         Mood::Stormy => (1 + rng.below(TROUBLES_MAX), &[]),
@@ -48,6 +52,7 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
     rare.iter().for_each(|kind| trouble(rng, plan, *kind, &mut faults));
     faults.extend(of_streams(plan));
     faults.extend(mistakes(plan));
+    faults.extend(distance::rebindings(plan, false));
     faults.extend(of_shards(plan));
     faults.sort_by_key(|fault| (fault.from, fault.kind));
     faults
@@ -61,7 +66,11 @@ pub fn is_busy(plan: &Plan) -> bool {
 /// Faults of one kind only.
 pub fn draw_only(rng: &mut Rng, plan: &Plan, kind: Kind) -> Vec<Fault> {
     let mut faults = Vec::new();
-    if !kind.is_way() {
+    if kind == Kind::FarApart {
+        faults = distance::far_apart(plan);
+    } else if kind == Kind::NatRebinding {
+        faults = distance::rebindings(plan, true);
+    } else if !kind.is_way() {
         // A torn write is what a crash may leave.
         let kind = if kind == Kind::TornWrite { Kind::CrashAtSync } else { kind };
         trouble(rng, plan, kind, &mut faults);
@@ -88,7 +97,10 @@ fn is_drawn(kind: Kind) -> bool {
     !kind.is_way()
         && !kind.is_mistake()
         && !kind.needs_shards()
-        && !matches!(kind, Kind::TornWrite | Kind::TcpReset | Kind::TcpHalfOpen)
+        && !matches!(
+            kind,
+            Kind::TornWrite | Kind::TcpReset | Kind::TcpHalfOpen | Kind::FarApart | Kind::NatRebinding
+        )
 }
 
 const fn weight(kind: Kind) -> u64 {

@@ -1,4 +1,5 @@
-//! I-27: an emergency call is refused for no limit and by no rule, however full its trunk and its carriers are.
+//! I-27: an emergency call is refused for no limit and by no rule, however full its trunk, its carriers and the
+//! node's disk are.
 
 use super::{Invariant, Sent};
 use crate::plan::is_caller;
@@ -21,7 +22,7 @@ impl HelpIsCalled {
 /// The setting by which a refusal says that it was decided.
 fn rule(bytes: &[u8]) -> Option<&str> {
     let text = headers(bytes, "Warning").find_map(|warning| warning.split('"').nth(1))?;
-    RULES.iter().any(|rule| text.starts_with(rule)).then_some(text)
+    (RULES.iter().any(|rule| text.starts_with(rule)) || text.contains("disk")).then_some(text)
 }
 
 impl Invariant for HelpIsCalled {

@@ -15,6 +15,7 @@ mod downs;
 mod drained;
 mod durable;
 mod early;
+mod elected;
 mod emergencies;
 mod finals;
 mod flows;
@@ -34,7 +35,9 @@ mod minority;
 mod mute;
 mod offers;
 mod paid;
+mod payers;
 mod promises;
+mod rebound;
 mod redirects;
 mod refusals;
 mod registrants;
@@ -384,6 +387,13 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(Hidden::new(effects.clone())),
     ];
     all.extend(plan.prepaid().map(|prepaid| Box::new(PaidFor::new(prepaid)) as Box<dyn Invariant>));
+    all.extend(elected::LeaderIsElected::new(plan).map(|it| Box::new(it) as Box<dyn Invariant>));
+    if plan.has_forwards() {
+        all.push(Box::new(payers::EveryLegIsPaid));
+    }
+    if !plan.old && plan.faults.iter().any(|fault| fault.kind == Kind::NatRebinding) {
+        all.push(Box::new(rebound::FollowsRebinding::default()));
+    }
     if plan.shard_size > 0 {
         all.push(Box::new(NothingUnlent::default()));
         all.push(Box::new(EqualShards::new(plan)));

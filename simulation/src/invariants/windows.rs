@@ -86,7 +86,11 @@ impl Invariant for CountedOnce {
                 let live = state.calls().filter(|record| !record.admit.emergency).count();
                 let own = compare(&self.admitted, day(state, trunk_name()), live);
                 let live = state.calls().filter(|record| is_forwarded(record)).count();
-                own.or_else(|| compare(&self.forwarded, day(state, forwarder()), live))
+                // Where numbers forward calls, each has a trunk of its own.
+                let forwarded = || {
+                    compare(&self.forwarded, day(state, forwarder()), live).filter(|_| !self.variety.forwards)
+                };
+                own.or_else(forwarded)
             })
         })
     }
