@@ -60,11 +60,15 @@ impl Scene {
     }
 }
 
-/// Threat 1: a sweep of OPTIONS finds nothing; from an address that a trunk names it does.
+/// Threat 1: a sweep of OPTIONS finds nothing; from an address that a trunk names it does. Where a trunk admits any source,
+/// it is challenged as an INVITE would be (RFC 3261 §11.2), and learns no product name.
 #[test]
 fn t40_svmap_finds_nothing() {
     let scene = scene();
     let is_found = |said: &str| said.contains(&scene.node.sip().to_string());
+    let said = scene.run("svmap", scene.stranger, &[]);
+    assert!(is_found(&said) && said.contains("unknown"), "{said}");
+    assert!(scene.node.banyan(["delete", "trunk", "homes"]).status.success());
     let said = scene.run("svmap", scene.stranger, &[]);
     assert!(!is_found(&said) && said.contains("found nothing"), "{said}");
     let said = scene.run("svmap", scene.office, &[]);
