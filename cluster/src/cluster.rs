@@ -1,6 +1,7 @@
 //! A node's membership: opens what it had, takes part in consensus, proposes, and answers questions about the
 //! state.
 
+pub(crate) mod loader;
 mod records;
 
 use std::net::SocketAddr;
@@ -210,6 +211,8 @@ struct Shared {
     leases: Arc<LeaseService>,
     tasks: Mutex<Vec<Box<dyn Task>>>,
     snapshot_every: u64,
+    /// How many large changes this process has begun.
+    stages: AtomicU64,
     course: MembershipProgress,
     failed: Mutex<Option<String>>,
     failing: Notify,
@@ -286,6 +289,7 @@ impl Cluster {
             leases,
             tasks: Mutex::new(tasks),
             snapshot_every: config.snapshot_every,
+            stages: AtomicU64::new(0),
             course: MembershipProgress::default(),
             failed: Mutex::default(),
             failing: Notify::new(),
@@ -610,16 +614,11 @@ impl Shared {
         } else if let Some(node) = self.left_over() {
             tracing::info!(%node, "a node that is no member any more is forgotten");
             self.proposer.tell(Command::Remove(node), Urgency::Urgent);
-        } else if self.seams.clock.now().since(self.replica.heard().1) >= self.replica.read(idle) {
+        } else if self.seams.clock.now().since(self.replica.heard().1) >= self.replica.read(State::idle_max) {
             // What ends by time (windows, answers that are kept) ends in an idle cluster too.
             self.proposer.tell(Command::Tick, Urgency::Lazy);
         }
     }
-}
-
-/// After how long without a command one is made. The last before a power cut says until when calls are billed.
-fn idle(state: &State) -> Duration {
-    if state.live().iter().next().is_some() { IDLE / 5 } else { IDLE }
 }
 
 pub(crate) fn chance(seams: &Seams) -> Rng {
@@ -764,7 +763,7 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
         if durable > known && shared.proposer.backlog().commands < REPORT_MAX {
             shared.proposer.tell(Command::CdrsDurable(durable), Urgency::Lazy);
         }
-        let written = shared.log.syncs().sample().bytes;
+        let written = shared.log.syncs().sample().bytes + shared.replica.replay_surcharge();
         if written.saturating_sub(shared.course.snapshot_at.load(Ordering::Relaxed)) >= shared.snapshot_every
         {
             shared.course.snapshot_at.store(written, Ordering::Relaxed);
@@ -783,8 +782,6 @@ const CHANGE_MAX: Duration = Duration::from_secs(5);
 const CHANGE_AGAIN: Duration = Duration::from_millis(50);
 /// After so many upkeeps what is on this node's disk is said again though nothing is new: whoever began anew has forgotten it.
 const TELL_AGAIN: u32 = 8;
-/// After so long without a batch the leader proposes the time.
-const IDLE: Duration = Duration::from_secs(10);
 const LEAVE_MAX: Duration = Duration::from_secs(1);
 const CLOSE_MAX: Duration = Duration::from_secs(5);
 const CLOSE_STEP: Duration = Duration::from_millis(10);

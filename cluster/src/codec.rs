@@ -58,6 +58,19 @@ pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usi
     bincode::serde::decode_from_slice(bytes, CONFIG).map_err(|_| DecodeError::Nonsense)
 }
 
+/// The same of a section of a snapshot, whose CRC has been checked. Up to 80f8b23 one section held all resources.
+pub(crate) fn decode_section<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), DecodeError> {
+    bincode::serde::decode_from_slice(bytes, CONFIG.with_limit::<{ 2 << 30 }>())
+        .map_err(|_| DecodeError::Nonsense)
+}
+
+/// How many bytes [`append`] writes for a value.
+pub(crate) fn size<T: Serialize>(value: &T) -> usize {
+    let mut counter = bincode::enc::write::SizeWriter::default();
+    bincode::serde::encode_into_writer(value, &mut counter, CONFIG).expect("our own types encode");
+    counter.bytes_written
+}
+
 /// Appends a log entry's payload.
 pub fn encode_entry(stamped: &Stamped, out: &mut Vec<u8>) {
     encode(stamped, out);

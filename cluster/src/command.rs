@@ -21,7 +21,7 @@ use crate::health::Turned;
 use crate::registration::{Register, Registered};
 use crate::shard::{Order, Parcel, ShardCommand};
 use crate::sink::SinkReport;
-use crate::state::{APPLY_VERSION, Restore};
+use crate::state::{APPLY_VERSION, Restore, StageOrder};
 
 /// Commands of one node, in their order. Applied whole or not at all.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -138,13 +138,18 @@ pub enum Command {
     Exhausted(bool),
     /// Ends the registration of an account of a trunk. Since version 14.
     Unbind(Name, u8),
+    /// A step of a change that is too large for one command. Since version 14.
+    Stage(StageOrder),
 }
 
 impl Command {
-    /// How many things it holds, none larger than a call's INVITE.
+    /// How many things it holds, none larger than a call's INVITE (8 KiB).
     pub(crate) fn weight(&self) -> usize {
         match self {
-            Command::PutResources(set) => set.len().max(1),
+            Command::Stage(StageOrder::Chunk(_, bytes)) => 1 + (bytes.len() >> 13),
+            Command::PutResources(_) | Command::Edit(_) | Command::Restore(_) => {
+                1 + (crate::codec::size(self) >> 13)
+            }
             Command::Shard(command) => command.weight(),
             _ => 1,
         }
@@ -170,6 +175,7 @@ impl Command {
             | Command::Certificate(_)
             | Command::Exhausted(_)
             | Command::Unbind(..)
+            | Command::Stage(_)
             | Command::Seat(_) => true,
             Command::Call { .. }
             | Command::CdrsDurable(_)
@@ -380,6 +386,12 @@ pub enum Refused {
     /// There are too many.
     #[error("there are {0} tokens, and there can be no more: withdraw some first")]
     TooManyTokens(usize),
+    /// Another large change is under way.
+    #[error("another large change is being loaded")]
+    Busy,
+    /// A chunk of a large change can't be decoded.
+    #[error("a part of the change is damaged, and nothing of it was applied: apply it again")]
+    DamagedChunk,
     /// No balance is that large.
     #[error("no balance can be that large")]
     TooMuch,

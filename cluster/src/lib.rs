@@ -64,5 +64,6 @@ pub use removal::Removal;
 pub use replica::Applied;
 pub use sink::{SinkProgress, SinkReport, SinkStep};
 pub use state::{
-    APPLY_VERSION, Census, Delta, HomeKind, LiveCall, LiveCalls, Restore, SnapshotError, State, Usage,
+    APPLY_VERSION, Activation, Census, Delta, HomeKind, LiveCall, LiveCalls, Restore, SnapshotError,
+    StageOrder, State, Usage,
 };

@@ -9,6 +9,7 @@ use crate::access::{AccessOrder, Deed, Edit, Token};
 use crate::balance::{BalanceOrder, Payment};
 use crate::certificate::{CertificateNote, SharedCertificate};
 use crate::cluster::Cluster;
+use crate::cluster::loader::{self, Loader};
 use crate::command::{Command, Outcome, Refused};
 use crate::proposer::Urgency;
 use crate::sink::SinkReport;
@@ -25,70 +26,26 @@ impl Cluster {
 
     /// Puts resources in place, all or nothing. `None` if this process was fenced off meanwhile.
     pub async fn put(&self, set: Vec<Resource>) -> Option<Result<Vec<trunk::Applied>, trunk::ApplyError>> {
-        if let Err(error) = self.read(|state| state.can_read(&set)) {
-            return Some(Err(error));
-        }
-        match self.change_limits(Command::PutResources(set)).await? {
-            Outcome::Put(result) => Some(result),
-            _ => None,
+        loop {
+            // Only another change of the same resources refuses it.
+            if let Ok(result) = self.put_at(None, set.clone()).await? {
+                return Some(result);
+            }
         }
     }
 
-    /// Proposes resources. A lower limit holds once shards have given back what it has no room for.
-    async fn change_limits(&self, command: Command) -> Option<Outcome> {
-        let outcome = self.proposer().ask(command).await;
+    /// Puts a backup into an empty cluster, all or nothing. `None` if this process was fenced off meanwhile.
+    pub async fn restore(&self, backup: Restore) -> Option<Result<(), Refused>> {
+        Loader::new(self).restore(backup).await
+    }
+
+    /// Puts resources in place; with a version, only if there was no other change since they were at it. `Refused::Stale` if there
+    /// was, or if another change touched a large one while it was staged. `None` if this process was fenced off meanwhile.
+    pub async fn put_at(&self, version: Option<u64>, set: Vec<Resource>) -> loader::Put {
+        let outcome = Loader::new(self).put(set, version).await;
+        // A lower limit holds once shards have given back what it has no room for.
         self.shards().recalled().await;
         outcome
-    }
-
-    /// Puts a backup into an empty cluster. `None` if this process was fenced off meanwhile.
-    pub async fn restore(&self, backup: Restore) -> Option<Result<(), Refused>> {
-        let (sinks, balances) = (backup.sinks().to_vec(), backup.balances().to_vec());
-        let routes = backup.routes().to_vec();
-        let tokens = backup.tokens().to_vec();
-        if let Outcome::Refused(why) = self.proposer().ask(Command::Restore(Box::new(backup))).await? {
-            return Some(Err(why));
-        }
-        for (set, what) in [(sinks, "sinks"), (routes, "routes")] {
-            if !set.is_empty()
-                && let Err(error) = self.put(set).await?
-            {
-                tracing::warn!(%error, "the {what} of the backup are not back: apply them again");
-            }
-        }
-        for (tenant, balance) in balances {
-            let order = BalanceOrder::Restore(tenant, balance);
-            if let Err(why) = self.order_balance(order).await? {
-                return Some(Err(why));
-            }
-        }
-        for token in tokens {
-            let name = token.name.clone();
-            if let Err(why) = self.order_access(AccessOrder::Grant(token)).await? {
-                tracing::warn!(%name, %why, "a token of the backup is not back");
-            }
-        }
-        Some(Ok(()))
-    }
-
-    /// Puts resources in place if there was no other change since they were at this version; `Refused::Stale` if there was.
-    /// `None` if this process was fenced off meanwhile.
-    pub async fn put_at(
-        &self,
-        version: u64,
-        set: Vec<Resource>,
-    ) -> Option<Result<Result<Vec<trunk::Applied>, trunk::ApplyError>, Refused>> {
-        if !self.read(State::has_tokens) {
-            return self.put(set).await.map(Ok);
-        }
-        if let Err(error) = self.read(|state| state.can_read(&set)) {
-            return Some(Ok(Err(error)));
-        }
-        match self.change_limits(Command::Edit(Box::new(Edit::Put(version, set)))).await? {
-            Outcome::Put(result) => Some(Ok(result)),
-            Outcome::Refused(why) => Some(Err(why)),
-            _ => None,
-        }
     }
 
     /// Removes a resource, under the same condition.
@@ -189,7 +146,8 @@ impl Cluster {
     /// # Errors
     /// They can't be applied.
     pub fn rehearse(&self, set: Vec<Resource>) -> Result<Vec<trunk::Applied>, trunk::ApplyError> {
-        let resources = self.read(|state| state.can_read(&set).map(|()| state.resources().clone()))?;
+        loader::check(self, &set)?;
+        let resources = self.read(|state| state.resources().clone());
         Arc::unwrap_or_clone(resources).apply(set)
     }
 }

@@ -13,7 +13,7 @@ use crate::marks::{Mark, Marks};
 use crate::projection::Projection;
 use crate::proposer::Proposer;
 use crate::raft::{Install, Replicated};
-use crate::state::{Delta, SnapshotError, State};
+use crate::state::{Delta, SnapshotError, StageOrder, State};
 
 /// Hears what became of this node's proposals and of the state. Called in the log's order, one call at a
 /// time, on the thread that applies; it passes on and does not wait.
@@ -57,6 +57,8 @@ pub(crate) struct Replica {
     /// Whether this process has booted: what is applied before is history.
     live: AtomicBool,
     applied: AtomicU64,
+    /// The bytes of all chunks of large changes that were applied.
+    staged: AtomicU64,
     /// The term of the last entry that was applied.
     term: AtomicU64,
     clock: Arc<dyn Clock>,
@@ -93,6 +95,7 @@ impl Replica {
             projection,
             live: AtomicBool::new(false),
             applied: AtomicU64::new(0),
+            staged: AtomicU64::new(0),
             term: AtomicU64::new(0),
         };
         replica.take_over_cdrs();
@@ -139,6 +142,11 @@ impl Replica {
     /// What the state was at some indexes.
     pub(crate) fn marks(&self) -> MutexGuard<'_, Marks> {
         self.marks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts towards the next snapshot beside the bytes of the log: rows take longer to replay than calls of the same size.
+    pub(crate) fn replay_surcharge(&self) -> u64 {
+        3 * self.staged.load(Ordering::Relaxed)
     }
 
     /// The index of the last batch that was applied.
@@ -212,6 +220,11 @@ impl Replicated for Replica {
         self.applied.store(index, Ordering::Relaxed);
         self.hear(stamped.time);
         let batch = &stamped.batch;
+        for command in &batch.commands {
+            if let Command::Stage(StageOrder::Chunk(_, bytes)) = command {
+                self.staged.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+            }
+        }
         if batch.node == self.node && !self.live.load(Ordering::Relaxed) {
             self.wake_up(batch, &verdict);
         }

@@ -49,7 +49,7 @@ pub(crate) fn read<S: DeserializeOwned, T>(
             return Err(damaged);
         }
         while !chunk.is_empty() {
-            let (section, used) = codec::decode_prefix(chunk).map_err(|_| damaged)?;
+            let (section, used) = codec::decode_section(chunk).map_err(|_| damaged)?;
             chunk = chunk.get(used..).unwrap_or_default();
             if let ControlFlow::Break(whole) = take(section, damaged)? {
                 return if chunk.is_empty() { Ok(whole) } else { Err(damaged) };

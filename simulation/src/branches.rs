@@ -199,6 +199,7 @@ fn plain(command: &Command) -> &'static str {
         Command::Seat(_) => "seat",
         Command::Exhausted(_) => "exhausted",
         Command::Unbind(..) => "unbind",
+        Command::Stage(_) => "stage",
         Command::Shard(command) => match **command {
             ShardCommand::Wish(_) => "shard-wish",
             ShardCommand::Found { .. } => "shard-found",

@@ -46,6 +46,7 @@ pub mod sippy;
 pub mod small_disk;
 pub mod source;
 pub mod stack;
+pub mod tables;
 pub mod tone;
 pub mod torture;
 pub mod trio;

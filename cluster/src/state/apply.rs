@@ -5,11 +5,12 @@ use std::sync::Arc;
 use call::Cdr;
 use machine::museum::planted;
 use serde::Serialize;
-use trunk::{Kind, Name, Resource};
+use trunk::{Kind, Name, Resource, Resources};
 
 use super::digest::{self, Mixer};
 use super::escrow::Escrow;
 use super::ledger::Ledger;
+use super::stage::Staging;
 use super::step::Step;
 use super::{Delta, State};
 use crate::access::Edit;
@@ -26,6 +27,7 @@ impl State {
         if self.bindings.forget(self.time) {
             self.follow_health();
         }
+        Staging { state: self, deltas }.expire();
         let batch = &stamped.batch;
         if let Err(verdict) = self.accept(batch) {
             return verdict;
@@ -91,6 +93,7 @@ impl State {
                 self.unbind(trunk, *account);
                 Outcome::Done
             }
+            Command::Stage(order) => Staging { state: self, deltas }.order(batch, order),
             Command::Orders(_) => Outcome::Refused(Refused::Stale),
         }
     }
@@ -167,38 +170,51 @@ impl State {
         set: &[Resource],
         deltas: &mut Vec<Delta>,
     ) -> Result<Vec<trunk::Applied>, trunk::ApplyError> {
-        let before = self.resources.version;
-        let changed = self.with_new_passwords(set);
+        let before = self.resources.clone();
         let applied = Arc::make_mut(&mut self.resources).apply(set.to_vec())?;
-        changed.iter().for_each(|(trunk, account)| self.unbind(trunk, *account));
-        self.resources_changed(before, &set, deltas);
+        let changed = || set.iter().map(|it| (it.kind(), it.name()));
+        Staging { state: self, deltas }.follow(changed(), &before);
+        self.resources_changed(&before, changed(), &set, deltas);
         Ok(applied)
     }
 
     fn delete(&mut self, kind: Kind, name: &str, deltas: &mut Vec<Delta>) -> Result<(), trunk::DeleteError> {
-        let before = self.resources.version;
+        let before = self.resources.clone();
         Arc::make_mut(&mut self.resources).delete(kind, name)?;
-        self.resources_changed(before, &name, deltas);
+        Staging { state: self, deltas }.follow([(kind, name)].into_iter(), &before);
+        self.resources_changed(&before, [(kind, name)].into_iter(), &name, deltas);
         Ok(())
     }
 
-    pub(super) fn resources_changed<T: Serialize>(
+    /// `changed` has at least the trunks that are deleted or have other accounts.
+    pub(super) fn resources_changed<'a, T: Serialize>(
         &mut self,
-        before: u64,
+        before: &Resources,
+        changed: impl Iterator<Item = (Kind, &'a str)>,
         change: &T,
         deltas: &mut Vec<Delta>,
     ) {
-        if self.resources.version != before {
-            self.windows.retain(|name, _| self.resources.trunks.contains_key(name));
+        if self.resources.version != before.version {
+            for old in changed
+                .filter(|(kind, _)| *kind == Kind::Trunk)
+                .filter_map(|(_, name)| before.trunks.get(name))
+            {
+                if !self.resources.trunks.contains_key(&old.name) {
+                    self.windows.remove(&old.name);
+                }
+                self.follow_accounts(old);
+            }
             if planted("windows-cleared-by-reload") {
                 self.windows.clear();
             }
-            self.bindings.follow(&self.resources);
             self.enrolments.follow(&self.resources);
             self.follow_health();
             self.sinks.follow(&self.resources, self.cdrs.made());
-            self.balances.follow(&self.resources);
-            self.access.follow(&self.resources);
+            // Only a deletion removes a tenant.
+            if self.resources.tenants.len() < before.tenants.len() {
+                self.balances.follow(&self.resources);
+                self.access.follow(&self.resources);
+            }
             Escrow { state: self, deltas }.follow();
             let mut mixer = Mixer::new(b'r');
             mixer.number(self.resources.version);

@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use call::HomeId;
 use serde::{Deserialize, Serialize};
-use trunk::{Kind, Name, Resource, Resources};
+use trunk::{Draft, Kind, Name, Resource, Resources, Row, Word};
 
 use super::homes::Home;
+use super::stage::Item;
 use super::windows::Windows;
 use super::{Delta, SnapshotError, State};
-use crate::access::Token;
+use crate::access::{AccessOrder, Token};
 use crate::balance::Balance;
 use crate::command::Refused;
 use crate::registration::Binding;
@@ -39,11 +40,20 @@ pub struct Restore {
 
 /// Where an account is registered. Homes of another cluster have other ids: by what it is called, its home is found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Bound {
+pub(crate) struct Bound {
     trunk: Name,
     account: u8,
     home: Home,
     binding: Arc<Binding>,
+}
+
+/// What a backup holds beside resources.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Kept {
+    Windows(Name, Box<Windows>),
+    Binding(Box<Bound>),
+    Balance(Name, Box<Balance>),
+    Token(Box<Token>),
 }
 
 impl Restore {
@@ -64,12 +74,27 @@ impl Restore {
         let sinks = state.resources.all(Kind::Sink);
         let balances = state.balances.iter().map(|(name, it)| (name.clone(), it.clone())).collect();
         let tokens = state.tokens().cloned().collect();
-        let mut resources = state.resources;
-        let routes = resources.all(Kind::Route);
-        let older = Arc::make_mut(&mut resources);
-        older.sinks.clear();
-        older.set_routes([]);
-        Ok(Restore { resources, windows: state.windows, bindings, sinks, routes, balances, tokens })
+        let routes = state.resources.all(Kind::Route);
+        let mut older = Draft::of(&state.resources);
+        for newer in sinks.iter().chain(&routes) {
+            older.delete(newer.kind(), newer.name()).map_err(|_| SnapshotError::Digest)?;
+        }
+        let (resources, windows) = (Arc::new(older.into_unchecked()), state.windows.into_iter().collect());
+        Ok(Restore { resources, windows, bindings, sinks, routes, balances, tokens })
+    }
+
+    /// All of it, for the stage.
+    pub(crate) fn into_items(self) -> Box<dyn Iterator<Item = Item> + Send> {
+        let resources = Kind::ALL.iter().flat_map(move |kind| self.resources.clone().each(*kind, ""));
+        let rows = resources.chain(self.sinks).chain(self.routes).flat_map(Row::of).map(Item::Row);
+        let kept = self
+            .windows
+            .into_iter()
+            .map(|(trunk, it)| Kept::Windows(trunk, Box::new(it)))
+            .chain(self.bindings.into_iter().map(Box::new).map(Kept::Binding))
+            .chain(self.balances.into_iter().map(|(tenant, it)| Kept::Balance(tenant, Box::new(it))))
+            .chain(self.tokens.into_iter().map(Box::new).map(Kept::Token));
+        Box::new(rows.chain(kept.map(Item::Kept)))
     }
 
     /// The sinks in it. In another cluster numbers of records begin anew, and so do they.
@@ -120,30 +145,47 @@ impl State {
         kept.into_snapshot(LABEL.to_vec())
     }
 
-    /// Whether this version of commands knows backups.
-    pub fn restores(&self) -> bool {
-        self.apply_version >= SINCE
+    /// Whether it has no resources and no calls.
+    pub fn is_empty(&self) -> bool {
+        self.resources.is_empty() && self.census.all() == 0
     }
 
-    /// A cluster without resources, and so without calls, becomes what the backup says.
+    /// An empty cluster becomes what the backup says. Only logs from before version 14 hold this command.
     pub(super) fn restore(&mut self, backup: &Restore, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        if !self.resources.is_empty() || self.census.all() > 0 {
+        if !self.is_empty() {
             return Err(Refused::NotEmpty);
         }
-        let before = self.resources.version;
+        let before = self.resources.clone();
         let mut resources = Resources::clone(&backup.resources);
-        resources.version = resources.version.max(before) + 1;
+        resources.version = resources.version.max(before.version) + 1;
         self.resources = Arc::new(resources);
-        self.windows.clone_from(&backup.windows);
-        for Bound { trunk, account, home, binding } in &backup.bindings {
-            if let Some(here) = self.home_like(home).filter(|_| binding.expires > self.time) {
-                let mut binding = Binding::clone(binding);
-                binding.place.home = here;
-                self.bindings.put((trunk.clone(), *account), Arc::new(binding));
+        self.windows = backup.windows.clone().into_iter().collect();
+        backup.bindings.iter().for_each(|bound| self.bind_again(bound));
+        self.resources_changed(&before, std::iter::empty(), &backup.resources, deltas);
+        Ok(())
+    }
+
+    /// Puts back a part of a backup whose resources are in place. The cluster had no tenants, so only a token can be in the way:
+    /// then the cluster's own stays.
+    pub(super) fn put_back(&mut self, kept: &Kept) {
+        match kept {
+            Kept::Windows(trunk, windows) => {
+                drop(self.windows.insert(trunk.clone(), Windows::clone(windows)))
+            }
+            Kept::Binding(bound) => self.bind_again(bound),
+            Kept::Balance(tenant, balance) => drop(self.balances.put(tenant, balance, &self.resources)),
+            Kept::Token(token) => {
+                drop(self.access.order(&AccessOrder::Grant(Token::clone(token)), &self.resources))
             }
         }
-        self.resources_changed(before, &backup.resources, deltas);
-        Ok(())
+    }
+
+    fn bind_again(&mut self, Bound { trunk, account, home, binding }: &Bound) {
+        if let Some(here) = self.home_like(home).filter(|_| binding.expires > self.time) {
+            let mut binding = Binding::clone(binding);
+            binding.place.home = here;
+            self.bindings.put((trunk.clone(), *account), Arc::new(binding));
+        }
     }
 
     /// The home that is called like one of another cluster, and moves as little or as much.
@@ -155,5 +197,3 @@ impl State {
 
 /// What tells a backup from other snapshots.
 const LABEL: &[u8] = b"backup";
-/// The version of `apply` from which a cluster can be restored.
-const SINCE: u32 = 3;

@@ -1,14 +1,15 @@
 //! Where accounts of trunks are registered: one binding each, the newest replaces the older (RFC 3261 §10.3).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use call::NodeId;
+use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
 use serde::{Deserialize, Serialize};
-use trunk::{Name, Resource, Resources, SipTarget};
+use trunk::{Name, SipTarget, Trunk};
 
 use super::State;
 use super::digest::Mixer;
@@ -21,14 +22,17 @@ pub(super) type AccountKey = (Name, u8);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(from = "Stored")]
 pub(super) struct Bindings {
-    bound: BTreeMap<AccountKey, Arc<Binding>>,
+    bound: OrdMap<AccountKey, Arc<Binding>>,
     /// None of them runs out before. So most batches need no look at each.
     soonest: Option<ClusterTime>,
     /// The sum of one digest for each.
     pub(super) digest: u64,
     /// Whose bindings are asked by OPTIONS at a target; follows from them.
     #[serde(skip)]
-    asked: BTreeMap<SipTarget, BTreeSet<AccountKey>>,
+    asked: OrdMap<SipTarget, OrdSet<AccountKey>>,
+    /// When each runs out; follows from them, too.
+    #[serde(skip)]
+    ends: OrdSet<(ClusterTime, AccountKey)>,
 }
 
 /// The stored fields of [`Bindings`], in the same order.
@@ -41,13 +45,9 @@ struct Stored {
 
 impl From<Stored> for Bindings {
     fn from(Stored { bound, soonest, digest }: Stored) -> Bindings {
-        let mut asked: BTreeMap<SipTarget, BTreeSet<AccountKey>> = BTreeMap::new();
-        for (key, binding) in &bound {
-            if let Some(target) = binding.place.asked_at() {
-                asked.entry(target).or_default().insert(key.clone());
-            }
-        }
-        Bindings { bound, soonest, digest, asked }
+        let mut all = Bindings::default();
+        bound.into_iter().for_each(|(key, binding)| all.put(key, binding));
+        Bindings { soonest, digest, ..all }
     }
 }
 
@@ -75,18 +75,16 @@ impl Bindings {
             return false;
         }
         let before = self.bound.len();
-        self.retain(|_, binding| binding.expires > now);
-        self.soonest = self.bound.values().map(|binding| binding.expires).min();
+        while let Some((_, key)) = self.ends.get_min().filter(|(at, _)| *at <= now).cloned() {
+            self.remove(&key);
+        }
+        self.soonest = self.ends.get_min().map(|(at, _)| *at);
         self.bound.len() < before
     }
 
-    /// Forgets those whose account is gone, or is called otherwise.
-    pub(super) fn follow(&mut self, resources: &Resources) {
-        self.retain(|(trunk, account), binding| {
-            let accounts = resources.trunks.get(trunk).map_or(&[][..], |trunk| &trunk.accounts);
-            let index = usize::from(*account).checked_sub(1);
-            index.and_then(|at| accounts.get(at)).is_some_and(|it| it.username == binding.username)
-        });
+    /// Takes all bindings out, for a snapshot that holds them one by one.
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = (AccountKey, Arc<Binding>)> + Send + use<> {
+        std::mem::replace(self, Bindings { soonest: self.soonest, ..Bindings::default() }).bound.into_iter()
     }
 
     /// Forgets those that a node has heard: a planted bug's.
@@ -106,19 +104,22 @@ impl Bindings {
         if let Some(target) = binding.place.asked_at() {
             self.asked.entry(target).or_default().insert(key.clone());
         }
+        self.ends.insert((binding.expires, key.clone()));
         self.bound.insert(key, binding);
     }
 
     fn remove(&mut self, key: &AccountKey) {
         if let Some(old) = self.bound.remove(key) {
             self.digest = self.digest.wrapping_sub(digest(key, &old));
+            self.ends.remove(&(old.expires, key.clone()));
             self.leave(key, &old.place);
         }
     }
 
     fn leave(&mut self, key: &AccountKey, place: &Place) {
         let Some(target) = place.asked_at() else { return };
-        let is_last = self.asked.get_mut(&target).is_some_and(|keys| keys.remove(key) && keys.is_empty());
+        let is_last =
+            self.asked.get_mut(&target).is_some_and(|keys| keys.remove(key).is_some() && keys.is_empty());
         if is_last {
             self.asked.remove(&target);
         }
@@ -192,17 +193,17 @@ impl State {
         }
     }
 
-    /// The accounts to which these resources give another password.
-    pub(super) fn with_new_passwords(&self, set: &[Resource]) -> Vec<AccountKey> {
-        let mut changed = Vec::new();
-        for resource in set.iter().filter(|_| self.records_moves()) {
-            let Resource::Trunk(new) = resource else { continue };
-            let Some(old) = self.resources.trunks.get(&new.name) else { continue };
-            let accounts = old.accounts.iter().zip(&new.accounts).zip(1u8..);
-            let differing = accounts.filter(|((old, new), _)| old.password != new.password);
-            changed.extend(differing.map(|(_, account)| (new.name.clone(), account)));
+    /// A trunk has changed or is gone: an account that has another name or password is not registered any more.
+    pub(super) fn follow_accounts(&mut self, old: &Trunk) {
+        let new = self.resources.trunks.get(&old.name).cloned();
+        for (was, number) in old.accounts.iter().zip(1u8..) {
+            let is = new.as_ref().and_then(|it| it.accounts.get(usize::from(number) - 1));
+            if is.is_none_or(|is| {
+                is.username != was.username || (is.password != was.password && self.records_moves())
+            }) {
+                self.unbind(&old.name, number);
+            }
         }
-        changed
     }
 
     /// Makes a use of a nonce; false if it was made before.

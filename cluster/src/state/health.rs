@@ -34,12 +34,6 @@ impl Healths {
         self.down.is_empty()
     }
 
-    /// Forgets targets that nobody asks any more.
-    fn follow(&mut self, probed: &BTreeMap<SipTarget, ProbedTarget>) {
-        let gone: Vec<SipTarget> = self.down.keys().filter(|it| !probed.contains_key(it)).cloned().collect();
-        gone.iter().for_each(|target| self.set(target, None));
-    }
-
     /// Whether the digest is that of its targets.
     pub(super) fn is_consistent(&self) -> bool {
         self.digest == self.down.iter().map(|(target, it)| digest(target, it)).fold(0, u64::wrapping_add)
@@ -93,10 +87,9 @@ impl State {
 
     /// Resources or bindings have changed: what nobody asks any more is not down.
     pub(super) fn follow_health(&mut self) {
-        // Nearly always nothing is down.
-        if !self.health.is_empty() {
-            let asked = self.asked();
-            self.health.follow(&asked);
+        let gone = self.health.down.keys().filter(|target| self.asked_target(target).is_none());
+        for target in gone.cloned().collect::<Vec<_>>() {
+            self.health.set(&target, None);
         }
     }
 
@@ -127,7 +120,7 @@ impl State {
     /// Changes whenever another target may have to be asked, or by another node; see [`State::bindings_version`], too.
     pub fn watch_version(&self) -> (u64, u64) {
         let roster = self.roster.wrapping_add(self.enrolments.digest);
-        (self.resources.version, roster.wrapping_add(u64::from(self.apply_version)))
+        (self.resources.probes_version(), roster.wrapping_add(u64::from(self.apply_version)))
     }
 
     /// Changes with every REGISTER of an account.

@@ -26,6 +26,7 @@ mod shards;
 mod sinks;
 mod slots;
 mod snapshot;
+mod stage;
 mod step;
 mod windows;
 
@@ -54,6 +55,8 @@ pub use nodes::Node;
 pub(crate) use nonce_uses::NonceUses;
 pub use shards::{Shard, Shards};
 pub use snapshot::SnapshotError;
+pub(crate) use stage::Item;
+pub use stage::{Activation, StageOrder};
 
 /// The newest meaning of commands that this program knows: what [`State::apply_version`] may become. A change
 /// of what a command does branches on the state's version and raises this one.
@@ -125,7 +128,7 @@ pub struct State {
     shards: Shards,
     census: Census,
     slots: slots::Slots,
-    windows: BTreeMap<Name, windows::Windows>,
+    windows: OrdMap<Name, windows::Windows>,
     invites: invites::Invites,
     cdrs: cdrs::Cdrs,
     bindings: bindings::Bindings,
@@ -136,6 +139,7 @@ pub struct State {
     balances: balances::Balances,
     access: access::Access,
     certificate: certificate::Certificate,
+    stage: Option<Box<stage::Stage>>,
     /// What commands mean. A cluster begins at 0 and rises when every node can follow.
     apply_version: u32,
     /// How many homes there ever were.
@@ -165,6 +169,8 @@ pub enum Delta {
     Cdr(u64, Arc<Cdr>),
     /// The resources changed.
     Resources(Arc<Resources>),
+    /// Resources that are not used any more. They may take long to free.
+    Retired(Arc<Resources>),
     /// A node booted; its homes have new epochs.
     Booted(NodeId),
     /// A node does not count any more: it was evicted or left. What it held has moved.
@@ -217,6 +223,11 @@ impl State {
     /// What operators have put in place.
     pub fn resources(&self) -> &Arc<Resources> {
         &self.resources
+    }
+
+    /// After how long without a command one is made. The last before a power cut says until when calls are billed.
+    pub(crate) fn idle_max(&self) -> std::time::Duration {
+        std::time::Duration::from_secs(if self.census.all() > 0 { 2 } else { 10 })
     }
 
     /// The shards.
@@ -374,6 +385,16 @@ impl State {
         self.apply_version >= FORWARDS_SINCE
     }
 
+    /// Whether this version of commands can stage a large change.
+    pub fn has_stages(&self) -> bool {
+        self.apply_version >= stage::SINCE
+    }
+
+    /// While a large change is being staged: a number that changes with each of its chunks.
+    pub fn stage_progress(&self) -> Option<u64> {
+        self.stage.as_ref().map(|stage| stage.digest())
+    }
+
     /// Whether every node can read these resources.
     ///
     /// # Errors
@@ -484,7 +505,7 @@ impl State {
         let apart = [self.bindings.digest, self.enrolments.digest, self.health.digest, self.sinks.digest];
         let own = self.slots.digest.wrapping_add(self.roster).wrapping_add(version);
         let own = own.wrapping_add(self.balances.digest).wrapping_add(self.access.digest);
-        let own = own.wrapping_add(self.certificate.digest);
+        let own = own.wrapping_add(self.certificate.digest).wrapping_add(self.stage_progress().unwrap_or(0));
         apart.into_iter().fold(own, u64::wrapping_add)
     }
 }

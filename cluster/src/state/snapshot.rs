@@ -8,14 +8,15 @@ use call::{CallId, CallRecord, Cdr, HomeId, Incarnation, InviteKey, IvrState, Ma
 use machine::ClusterTime;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
-use trunk::{Name, Price, Resources, Route, Sink};
+use trunk::{Draft, Kind, Name, Price, Resource, Resources, Route, Row, Sink, Word};
 
 use super::digest::{self, Mixer};
 use super::{
     APPLY_VERSION, Home, LiveCall, Node, Shards, State, access, balances, bindings, cdrs, certificate,
-    enrolments, health, invites, nonce_uses, sinks, windows,
+    enrolments, health, invites, nonce_uses, sinks, stage, windows,
 };
 use crate::command::Seat;
+use crate::registration::Binding;
 use crate::sections;
 use crate::shard::Outline;
 
@@ -83,6 +84,14 @@ enum Section {
     Outline(Arc<Outline>),
     /// A node, which stands before it, that is out of something. Since version 14.
     Exhausted(NodeId),
+    /// A resource, or rates of one. Since version 14, as are the two that follow: before it they stand in the head.
+    Row(Row),
+    Windows(Name, Box<windows::Windows>),
+    Binding(bindings::AccountKey, Arc<Binding>),
+    /// The open stage, after all resources. Since version 14.
+    Stage(stage::Head),
+    /// An item of the stage, which stands before it.
+    Staged(stage::Item),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -105,9 +114,14 @@ struct Head {
 
 impl State {
     /// The chunks of a snapshot of this state, made one by one as they are asked for.
-    pub fn into_snapshot(self, label: Vec<u8>) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
+    pub fn into_snapshot(mut self, label: Vec<u8>) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
         let digest = self.digest();
         let sinks: Vec<_> = self.resources.sinks.values().cloned().collect();
+        let stage = self.stage.take().map(|stage| (stage, self.resources.clone()));
+        let stage = stage.into_iter().flat_map(|(stage, live)| {
+            std::iter::once(Section::Stage(stage.head())).chain(stage.into_items(live).map(Section::Staged))
+        });
+        let tables = self.has_stages().then(|| self.take_tables()).into_iter().flatten();
         let sinks = (!sinks.is_empty()).then(|| Section::Sinks(sinks, Box::new(self.sinks)));
         let routes: Vec<_> = self.resources.routes.values().cloned().collect();
         let routes = Some(routes).filter(|routes| !routes.is_empty());
@@ -123,7 +137,7 @@ impl State {
             nodes: self.nodes,
             homes: self.homes,
             incarnations: self.incarnations,
-            windows: self.windows,
+            windows: self.windows.into_iter().collect(),
             cdrs_made: self.cdrs.made(),
             apply_version: self.apply_version,
             homes_made: self.homes_made,
@@ -140,6 +154,7 @@ impl State {
         let access = Some(self.access).filter(|access| !access.is_empty());
         let certificate = Some(self.certificate).filter(|it| it.notes > 0);
         let sections = std::iter::once(Section::Head(Box::new(head)))
+            .chain(tables)
             .chain(enrolments.map(Box::new).map(Section::Enrolments))
             .chain(ways.map(Section::Ways))
             .chain(health.map(Box::new).map(Section::Health))
@@ -154,8 +169,22 @@ impl State {
             .chain(self.outlines.into_iter().map(|(_, outline)| Section::Outline(outline)))
             .chain(cdrs)
             .chain(finished)
+            .chain(stage)
             .chain(std::iter::once(Section::End));
         sections::write(MAGIC, sections)
+    }
+
+    /// Takes out what grows with the resources, as sections of bounded size.
+    fn take_tables(&mut self) -> impl Iterator<Item = Section> + Send + use<> {
+        let mut rest = Resources::default();
+        rest.version = self.resources.version;
+        let resources = std::mem::replace(&mut self.resources, Arc::new(rest));
+        let rows = Kind::ALL.iter().flat_map(move |kind| resources.clone().each(*kind, "")).flat_map(Row::of);
+        let windows = std::mem::take(&mut self.windows)
+            .into_iter()
+            .map(|(trunk, it)| Section::Windows(trunk, Box::new(it)));
+        let bindings = self.bindings.take_all().map(|(key, binding)| Section::Binding(key, binding));
+        rows.map(Section::Row).chain(windows).chain(bindings)
     }
 
     /// Reads a snapshot and its label. Any bytes may be given.
@@ -164,13 +193,16 @@ impl State {
     /// The bytes are not a whole snapshot.
     pub fn from_snapshot(bytes: &[u8]) -> Result<(Vec<u8>, State), SnapshotError> {
         let (mut label, mut state, mut digest) = (None, State::default(), 0);
+        let mut draft = Draft::default();
         let label = sections::read(MAGIC, bytes, |section, damaged| {
+            let mut put = |resource| draft.put(Row::Resource(resource)).map_err(|_| damaged);
             match section {
                 Section::Head(head) => {
                     if head.apply_version > APPLY_VERSION {
                         return Err(SnapshotError::ApplyVersion(head.apply_version));
                     }
                     digest = head.digest;
+                    draft = Draft::of(&head.resources);
                     label = Some(state.take_head(*head));
                 }
                 Section::Call(record) => state.take_call(record).ok_or(damaged)?,
@@ -192,11 +224,23 @@ impl State {
                 Section::Access(access) => state.access = *access,
                 Section::Certificate(certificate) => state.certificate = *certificate,
                 Section::Sinks(all, progress) => {
-                    let named = all.into_iter().map(|sink| (sink.name.clone(), sink));
-                    Arc::make_mut(&mut state.resources).sinks = named.collect();
+                    all.iter().try_for_each(|sink| put(Resource::Sink(Box::new(Sink::clone(sink)))))?;
                     state.sinks = *progress;
                 }
-                Section::Routes(all) => Arc::make_mut(&mut state.resources).set_routes(all),
+                Section::Routes(all) => {
+                    all.iter().try_for_each(|it| put(Resource::Route(Route::clone(it))))?
+                }
+                Section::Row(row) => draft.put(row).map_err(|_| damaged)?,
+                Section::Windows(trunk, windows) => drop(state.windows.insert(trunk, *windows)),
+                Section::Binding(key, binding) => state.bindings.put(key, binding),
+                Section::Stage(head) => {
+                    state.stage = Some(Box::new(stage::Stage::new(head, &draft.clone().into_unchecked())))
+                }
+                Section::Staged(item) => state
+                    .stage
+                    .as_mut()
+                    .and_then(|it| it.take(item, draft.resources()).ok())
+                    .ok_or(damaged)?,
                 Section::Seat(node, seat) => state.seat(node, seat).map_err(|_| damaged)?,
                 Section::Exhausted(node) => state.set_exhausted(node, true).map_err(|_| damaged)?,
                 Section::Shards(shards) => state.shards = *shards,
@@ -205,6 +249,7 @@ impl State {
             }
             Ok(ControlFlow::Continue(()))
         })?;
+        state.resources = Arc::new(draft.into_unchecked());
         state.digest = digest.wrapping_sub(state.kept_apart());
         Ok((label, state))
     }
@@ -224,7 +269,7 @@ impl State {
         self.nodes = head.nodes;
         self.homes = head.homes;
         self.incarnations = head.incarnations;
-        self.windows = head.windows;
+        self.windows = head.windows.into_iter().collect();
         self.cdrs = cdrs::Cdrs::restored(head.cdrs_made);
         (self.apply_version, self.homes_made) = (head.apply_version, head.homes_made);
         (self.bindings, self.proofs) = (head.bindings, head.proofs);

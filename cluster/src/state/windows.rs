@@ -13,7 +13,7 @@ use trunk::settings::Limits;
 
 /// The windows of one trunk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Windows {
+pub(crate) struct Windows {
     /// When the latest calls were admitted, oldest first.
     minute: VecDeque<ClusterTime>,
     hour: Buckets,

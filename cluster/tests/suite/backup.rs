@@ -116,12 +116,12 @@ fn other_bytes_are_no_backup() {
 }
 
 #[test]
-fn a_version_that_knows_no_backups_says_so() {
+fn a_version_that_knows_no_stage_says_so() {
     let mut crew = Crew::new(1);
-    assert!(!crew.state.restores());
-    for (version, knows) in [(2, false), (3, true)] {
+    assert!(!crew.state.has_stages());
+    for (version, knows) in [(13, false), (14, true)] {
         assert_eq!(crew.say(1, Command::RaiseVersion(version)), Outcome::Done);
-        assert_eq!(crew.state.restores(), knows);
+        assert_eq!(crew.state.has_stages(), knows);
     }
 }
 

@@ -21,8 +21,13 @@ pub fn tenant(credit: Option<&str>) -> Resource {
 }
 
 pub fn tariff(increments: [u32; 2], per_minute: &str, setup: &str) -> Resource {
-    let rate = Rate { prefix: "+31".to_owned(), per_minute: money(per_minute), setup: money(setup) };
-    Resource::Tariff(Tariff { name: name("nl"), currency: "EUR".to_owned(), increments, rates: vec![rate] })
+    let rate = Rate { prefix: "+31".into(), per_minute: money(per_minute), setup: money(setup) };
+    Resource::Tariff(Tariff {
+        name: name("nl"),
+        currency: "EUR".to_owned(),
+        increments,
+        rates: vec![rate].into(),
+    })
 }
 
 /// Nodes that share a trunk whose tenant may owe so much.

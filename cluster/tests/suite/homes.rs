@@ -15,6 +15,7 @@ use trunk::{Scope, Transport};
 use crate::support::{admit, end, gateway, name, trunk};
 
 /// Nodes that share a state, without a log between them.
+#[derive(Clone)]
 pub struct Crew {
     pub state: State,
     time: u64,

@@ -26,5 +26,6 @@ mod several;
 mod shards;
 mod sinks;
 mod speakers;
+mod stage;
 mod state;
 mod support;

@@ -7,12 +7,12 @@ use crate::support::{Bench, admit, confirm, end, gateway, name, trunk};
 
 fn tariff() -> Resource {
     let money = |text| Money::parse(text).unwrap();
-    let rate = Rate { prefix: "+31".to_owned(), per_minute: money("0.06"), setup: money("0.1") };
+    let rate = Rate { prefix: "+31".into(), per_minute: money("0.06"), setup: money("0.1") };
     Resource::Tariff(Tariff {
         name: name("nl"),
         currency: "EUR".to_owned(),
         increments: [1, 1],
-        rates: vec![rate],
+        rates: vec![rate].into(),
     })
 }
 
@@ -52,7 +52,7 @@ fn ps7_the_amounts_of_twenty_calls_are_those_of_a_table_made_by_hand() {
     let tariff = |of: &str, increments, rates: &[(&str, &str, &str)]| {
         let money = |text| Money::parse(text).unwrap();
         let rates = rates.iter().map(|&(prefix, per_minute, setup)| Rate {
-            prefix: prefix.to_owned(),
+            prefix: (*prefix).into(),
             per_minute: money(per_minute),
             setup: money(setup),
         });

@@ -147,7 +147,7 @@ impl Caller {
             ));
         }
         let known = old.references();
-        let is_known = |kind, name: &str| known.iter().any(|it| it.kind == kind && it.name == name);
+        let is_known = |kind, name: &str| known.iter().any(|it| it.kind == kind && it.name.as_str() == name);
         let is_seen = |kind, name: &str| all.get(kind, name).is_some_and(|it| self.sees_resource(&it, all));
         let named = new.references();
         let foreign = named.iter().find(|it| !is_known(it.kind, &it.name) && !is_seen(it.kind, &it.name));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::Extension;
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Json, Response};
@@ -13,24 +13,25 @@ use serde_json::{Value, json};
 use trunk::{Kind, Resource, Word};
 
 use crate::access::Caller;
+use crate::large;
 use crate::problem::Problem;
-use crate::resources::{decided, fenced};
+use crate::resources::fenced;
 
 /// GET /v1/backup.
 pub(crate) async fn backup(State(node): State<NodeHandle>) -> Response {
     let chunks = node.cluster().read(cluster::State::backup);
-    let bytes: Vec<u8> = chunks.flatten().collect();
-    ([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response()
+    let chunks = futures::stream::unfold(chunks, |mut chunks| async move {
+        // Other requests are served between two chunks.
+        tokio::task::yield_now().await;
+        Some((Ok::<_, std::convert::Infallible>(chunks.next()?), chunks))
+    });
+    ([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(chunks)).into_response()
 }
 
-/// Whether all programs of the cluster know what is in a backup. One that was just founded agrees on that a moment later.
-async fn restores(node: &NodeHandle, backup: &Restore) -> bool {
-    let (has_balances, has_tokens) = (!backup.balances().is_empty(), !backup.tokens().is_empty());
+/// Whether all programs of the cluster can take a backup in chunks. One that was just founded agrees on that a moment later.
+async fn restores(node: &NodeHandle) -> bool {
     for _ in 0..AGREED_MAX.as_millis() / AGREED_POLL.as_millis() {
-        let knows = |state: &cluster::State| {
-            state.restores() && (!has_balances || state.has_balances()) && (!has_tokens || state.has_tokens())
-        };
-        if node.cluster().read(knows) {
+        if node.cluster().read(cluster::State::has_stages) {
             return true;
         }
         tokio::time::sleep(AGREED_POLL).await;
@@ -54,21 +55,23 @@ pub(crate) async fn restore(
     Extension(caller): Extension<Caller>,
     body: Bytes,
 ) -> Result<Json<Value>, Problem> {
-    let backup = Restore::read(&body)
+    let _turn = large::turn(body.len()).await;
+    let backup = large::aside(move || Restore::read(&body))
+        .await?
         .map_err(|error| Problem::bad(format!("this is no backup that can be restored: {error}")))?;
-    if !restores(&node, &backup).await {
+    if !restores(&node).await {
         return Err(Problem::conflict(
-            "a node runs an older program, which knows no backups: upgrade all nodes first",
+            "a node runs an older program, which can't restore this way: upgrade all nodes first",
         ));
     }
-    let resources: usize = Kind::ALL.iter().map(|kind| backup.resources().all(*kind).len()).sum();
+    let resources: usize = Kind::ALL.iter().map(|kind| backup.resources().count(*kind)).sum();
     let resources = resources + backup.sinks().len() + backup.routes().len();
     let mut done = json!({ "resources": resources, "registrations": backup.registrations() });
     let unreadable = unreadable_passwords(&node, &backup);
     if !unreadable.is_empty() {
         done["unreadable_passwords"] = unreadable.into();
     }
-    match decided(node.cluster().restore(backup)).await? {
+    match large::decided(&node, node.cluster().restore(backup)).await? {
         Some(Ok(())) => {
             caller.note(&node, "restored", "cluster", "backup", None).await;
             Ok(Json(done))

@@ -93,7 +93,7 @@ pub(crate) async fn examine(
     let calls = tokio::task::spawn_blocking(move || calls(&records, &of)).await;
     findings.extend(calls.unwrap_or_default());
     findings.push(ours.firewall(&trunk));
-    if let Some(number) = resources.numbers.values().find(|number| number.trunk == trunk.name) {
+    if let Some(number) = resources.numbers_of(&trunk.name).next() {
         let found = format!("whether {} can be called from the telephone network", number.e164);
         findings.push(Finding::new("telephone", Outcome::Todo, found, "call it from a mobile telephone"));
     }
@@ -104,7 +104,7 @@ pub(crate) async fn examine(
 /// Where calls to a trunk may go: what its lists and those of its numbers name, and where its accounts are registered.
 fn targets(node: &NodeHandle, resources: &Resources, trunk: &Trunk) -> Vec<SipTarget> {
     let own = trunk.delivery.targets.iter().chain(&trunk.delivery.failover);
-    let numbers = resources.numbers.values().filter(|number| number.trunk == trunk.name);
+    let numbers = resources.numbers_of(&trunk.name);
     let listed = own.chain(numbers.flat_map(|number| &number.delivery)).filter_map(|spec| match spec {
         TargetSpec::Sip(target) => Some(target.peer()),
         TargetSpec::Srv(domain) => Some(SipTarget::of_domain(domain)),
@@ -183,7 +183,7 @@ fn accounts(node: &NodeHandle, trunk: &Trunk, ours: &Ours) -> Vec<Finding> {
 
 /// Who was not let in lately and seems to be this trunk: by its address, its numbers or its accounts.
 async fn refused(node: &NodeHandle, resources: &Resources, trunk: &Trunk) -> Vec<Finding> {
-    let numbers = resources.numbers.values().filter(|number| number.trunk == trunk.name);
+    let numbers = resources.numbers_of(&trunk.name);
     let names: Vec<&str> = numbers
         .map(|number| &*number.e164)
         .chain(trunk.caller_ids.iter().chain(&trunk.default_caller_id).map(String::as_str))

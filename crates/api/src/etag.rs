@@ -14,7 +14,7 @@ pub(crate) fn of(resource: &Resource) -> HeaderValue {
 }
 
 fn tag(resource: &Resource) -> String {
-    let digest = Sha256::digest(config::resource_to_json(resource).to_string());
+    let digest = config::json_parts(resource.clone()).fold(Sha256::new(), Sha256::chain_update).finalize();
     let mut tag = digest.iter().take(12).fold("\"".to_owned(), |mut tag, byte| {
         let _ = write!(tag, "{byte:02x}");
         tag

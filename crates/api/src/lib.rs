@@ -18,6 +18,8 @@ mod etag;
 mod events;
 mod health;
 mod https;
+mod large;
+mod lists;
 mod live;
 mod members;
 mod openapi;
@@ -38,4 +40,4 @@ mod trace;
 mod way;
 
 pub use https::Https;
-pub use server::{Bound, Options, ServeError, Server, bind};
+pub use server::{BACKUP_MAX, BODY_MAX, Bound, Options, ServeError, Server, bind};

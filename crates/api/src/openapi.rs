@@ -109,7 +109,7 @@ impl Document {
         );
         let (all, single) = ("/v1/{kind}", "/v1/{kind}/{name}");
         self.add("get", all, &format!("list_{many}"), "every resource of a kind: {items, next}")
-            .query::<resources::ResourcesQuery>()
+            .query::<crate::lists::ResourcesQuery>()
             .gives(&reference(&list))
             .of_kind(kind);
         self.add(

@@ -77,13 +77,17 @@ pub(crate) async fn overview(
     Json(node.cluster().read(|state| {
         let [ringing, answered] = state.census().of_tenants(|tenant| caller.sees(tenant));
         let (count, resources) = (ringing + answered, state.resources());
+        let own = || resources.trunks.values().filter(|it| caller.sees(it.tenant.as_ref()));
         let placed = caller.tenant.is_none().then(|| state.cdrs_made() + count as u64);
         Overview {
             calls: CallCounts { answered, ringing, placed },
             busiest: busiest(state, &caller),
-            trunks: resources.trunks.values().filter(|it| caller.sees(it.tenant.as_ref())).count(),
+            trunks: if caller.tenant.is_none() { resources.trunks.len() } else { own().count() },
             gateways: resources.gateways.values().filter(|it| caller.sees(it.tenant.as_ref())).count(),
-            numbers: resources.numbers.values().filter(|it| caller.sees_trunk(&it.trunk, resources)).count(),
+            numbers: match caller.tenant {
+                None => resources.numbers.len(),
+                Some(_) => own().map(|it| resources.count_numbers_of(&it.name)).sum(),
+            },
             status,
             alerts,
         }

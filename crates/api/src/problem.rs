@@ -105,7 +105,7 @@ pub(crate) async fn explain(request: Request, next: Next) -> Response {
     let said = to_bytes(body, SAID_MAX).await.unwrap_or_default();
     let said = String::from_utf8_lossy(&said).trim().to_owned();
     let advice = match status {
-        StatusCode::PAYLOAD_TOO_LARGE => "; send at most 32 MiB at once",
+        StatusCode::PAYLOAD_TOO_LARGE => "; send at most 32 MiB at once, or a backup of 2 GiB",
         StatusCode::BAD_REQUEST => "; /openapi.json says what this path takes",
         _ => "",
     };

@@ -1,7 +1,6 @@
 //! Resources: what operators put into the cluster.
 
-use crate::reserved::{self, OwnAddresses};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use axum::Extension;
@@ -11,6 +10,7 @@ use axum::response::{IntoResponse, Json, Response};
 use cluster::{Refused, Usage};
 use config::{Notation, Passwords, Source};
 use node::NodeHandle;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use trunk::{Applied, ApplyError, Change, DeleteError, Kind, Name, Party, Resource, Resources, Scope};
@@ -18,9 +18,9 @@ use utoipa::ToSchema;
 
 use crate::access::{self, Caller};
 use crate::etag::{self, Condition};
+use crate::large;
 use crate::problem::Problem;
-
-type Answer = Result<Json<Value>, Problem>;
+use crate::reserved::{self, OwnAddresses};
 
 /// How a resource is asked for.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -31,18 +31,6 @@ pub(crate) struct ResourceQuery {
     /// And how it is doing
     #[serde(default)]
     describe: bool,
-}
-
-/// How resources are asked for.
-#[derive(Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ResourcesQuery {
-    /// toml: {toml}, as a file to apply again
-    format: Option<String>,
-    /// Those that follow this name: `next` of the page before
-    after: Option<String>,
-    /// At most so many; all if left out
-    limit: Option<usize>,
 }
 
 /// How a file is applied.
@@ -82,33 +70,6 @@ pub(crate) struct KeyChange {
     new: Option<String>,
 }
 
-/// GET /v1/{kind}.
-pub(crate) async fn list(
-    State(node): State<NodeHandle>,
-    Extension(caller): Extension<Caller>,
-    Path(kind): Path<String>,
-    Query(view): Query<ResourcesQuery>,
-) -> Answer {
-    if kind == "profiles" {
-        let items: Vec<Value> =
-            config::profile_names().into_iter().filter_map(config::profile_to_json).collect();
-        return Ok(Json(json!({"items": items, "next": null})));
-    }
-    let kind = parse(&kind)?;
-    let resources = node.cluster().read(|state| state.resources().clone());
-    let mut all = resources.all(kind);
-    all.retain(|resource| caller.sees_resource(resource, &resources));
-    all.retain(|resource| view.after.as_deref().is_none_or(|after| resource.name() > after));
-    let is_more = view.limit.is_some_and(|limit| all.len() > limit);
-    all.truncate(view.limit.unwrap_or(usize::MAX));
-    let next = all.last().filter(|_| is_more).map(Resource::name);
-    if view.format.as_deref() == Some("toml") {
-        return Ok(Json(json!({"toml": config::resources_to_toml(&all), "next": next})));
-    }
-    let items: Vec<Value> = all.iter().map(config::resource_to_json).collect();
-    Ok(Json(json!({"items": items, "next": next})))
-}
-
 /// GET /v1/{kind}/{name}.
 pub(crate) async fn get(
     State(node): State<NodeHandle>,
@@ -126,11 +87,12 @@ pub(crate) async fn get(
     let found = resources.get(kind, &name).filter(|it| caller.sees_resource(it, &resources));
     let resource = found.ok_or_else(|| Problem::not_found(format!("no {kind} is called {name}")))?;
     let tag = [(header::ETAG, etag::of(&resource))];
-    if view.format.as_deref() == Some("toml") {
-        return Ok((tag, Json(json!({"toml": config::resource_to_toml(&resource)}))).into_response());
+    let is_toml = view.format.as_deref() == Some("toml");
+    if is_toml || !view.describe || kind == Kind::Tariff {
+        return Ok((tag, crate::lists::one(resource, is_toml)).into_response());
     }
     let mut value = config::resource_to_json(&resource);
-    if let (true, Some(object)) = (view.describe, value.as_object_mut()) {
+    if let Some(object) = value.as_object_mut() {
         // Its failures are read from files.
         let facts = tokio::task::spawn_blocking(move || facts(&node, &resource)).await;
         for (key, fact) in facts.unwrap_or_default() {
@@ -212,7 +174,8 @@ pub(crate) async fn put(
     body: String,
 ) -> Result<Response, Problem> {
     let kind = parse(&kind)?;
-    let set = read(&headers, &wrap(kind, &headers, body)?)?;
+    let _turn = large::turn(body.len()).await;
+    let set = read(notation(&headers), Some(kind), body).await?;
     match set.resources.as_slice() {
         [one] if one.kind() == kind && (kind.is_single() || one.name() == name) => {}
         _ => return Err(Problem::bad(format!("the body must be the {kind} {name} and nothing else"))),
@@ -226,17 +189,17 @@ pub(crate) async fn put(
 }
 
 /// A bare resource in JSON becomes a file with one resource in it.
-fn wrap(kind: Kind, headers: &HeaderMap, body: String) -> Result<String, Problem> {
-    if notation(headers) == Notation::Toml {
-        return Ok(body);
-    }
-    let tree: Value =
-        serde_json::from_str(&body).map_err(|error| Problem::bad(format!("the body is no JSON: {error}")))?;
-    if tree.get(kind.to_string()).is_some() {
-        return Ok(body);
-    }
-    let tree = if kind.is_single() { tree } else { json!([tree]) };
-    Ok(json!({kind.to_string(): tree}).to_string())
+fn wrap(kind: Kind, body: String) -> Result<String, Problem> {
+    let is_file = match serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&body) {
+        Ok(keys) => keys.contains_key(&kind.to_string()),
+        Err(error) if error.is_data() => false,
+        Err(error) => return Err(Problem::bad(format!("the body is no JSON: {error}"))),
+    };
+    Ok(match (is_file, kind.is_single()) {
+        (true, _) => body,
+        (false, true) => format!("{{\"{kind}\":{body}}}"),
+        (false, false) => format!("{{\"{kind}\":[{body}]}}"),
+    })
 }
 
 /// DELETE /v1/{kind}/{name}.
@@ -285,7 +248,8 @@ pub(crate) async fn apply(
     headers: HeaderMap,
     body: String,
 ) -> Result<Json<Applications>, Problem> {
-    let set = read(&headers, &body)?;
+    let _turn = large::turn(body.len()).await;
+    let set = read(notation(&headers), None, body).await?;
     put_all(&node, &caller, set, apply.dry_run, &Condition::default()).await
 }
 
@@ -309,13 +273,11 @@ async fn put_all(
             node.cluster().rehearse(set.resources.clone())
         } else {
             // Where it matters what was there, a change of somebody else in between is looked at first.
-            let order = async {
-                match condition.is_any() || caller.tenant.is_some() {
-                    true => node.cluster().put_at(resources.version, set.resources.clone()).await,
-                    false => node.cluster().put(set.resources.clone()).await.map(Ok),
-                }
-            };
-            match decided(order).await?.ok_or_else(fenced)? {
+            let seen = (condition.is_any() || caller.tenant.is_some()).then_some(resources.version);
+            match large::decided(node, node.cluster().put_at(seen, set.resources.clone()))
+                .await?
+                .ok_or_else(fenced)?
+            {
                 Ok(outcome) => outcome,
                 Err(Refused::Stale) => continue,
                 Err(other) => return Err(Problem::conflict(other.to_string())),
@@ -354,7 +316,7 @@ fn judge(
         return Err(Problem::forbidden(forbidden.join("\n")));
     }
     pairs().try_for_each(|(old, new)| condition.check(old, new.kind(), new.name()))?;
-    let unresolved = set.unresolved(|kind, name| resources.get(kind, name).is_some());
+    let unresolved = set.unresolved(|kind, name| resources.contains(kind, name));
     if !unresolved.is_empty() {
         return Err(Problem::file(unresolved.iter().map(ToString::to_string).collect()));
     }
@@ -378,7 +340,7 @@ fn check_targets(
 
 fn refusal(error: ApplyError, caller: &Caller) -> Problem {
     match error {
-        ApplyError::Dangling { .. } => Problem::file(vec![error.to_string()]),
+        ApplyError::Dangling { .. } | ApplyError::TooLarge { .. } => Problem::file(vec![error.to_string()]),
         // Whose it is, is nobody else's business.
         ApplyError::SharedUsername { username, .. } if caller.tenant.is_some() => {
             Problem::conflict(format!("the username {username} is taken: choose another"))
@@ -432,12 +394,18 @@ fn differences(old: Option<&Resource>, new: &Resource) -> Vec<KeyChange> {
     changed.into_iter().map(|one| KeyChange { key: one.key, old: one.old, new: one.new }).collect()
 }
 
-fn read(headers: &HeaderMap, body: &str) -> Result<config::ResourceSet, Problem> {
-    let notation = notation(headers);
-    let path = if notation == Notation::Json { "body.json" } else { "body.toml" };
-    let source = Source { path: path.to_owned(), text: body.to_owned() };
-    config::read_resources(&[source], notation, &Passwords::Refuse)
-        .map_err(|problems| Problem::file(problems.iter().map(ToString::to_string).collect()))
+/// Reads a file; with `bare`, it may be one resource of that kind in JSON.
+async fn read(notation: Notation, bare: Option<Kind>, body: String) -> Result<config::ResourceSet, Problem> {
+    let read = move || {
+        let (path, text) = match (notation, bare) {
+            (Notation::Json, Some(kind)) => ("body.json", wrap(kind, body)?),
+            (Notation::Json, None) => ("body.json", body),
+            (Notation::Toml, _) => ("body.toml", body),
+        };
+        config::read_resources(&[Source { path: path.to_owned(), text }], notation, &Passwords::Refuse)
+            .map_err(|problems| Problem::file(problems.iter().map(ToString::to_string).collect()))
+    };
+    large::aside(read).await?
 }
 
 fn notation(headers: &HeaderMap) -> Notation {
@@ -445,19 +413,21 @@ fn notation(headers: &HeaderMap) -> Notation {
     if kind.contains("json") { Notation::Json } else { Notation::Toml }
 }
 
-fn parse(kind: &str) -> Result<Kind, Problem> {
+pub(crate) fn parse(kind: &str) -> Result<Kind, Problem> {
     let found = Kind::parse(kind).filter(|found| found.plural() == kind);
     found.ok_or_else(|| Problem::not_found(format!("there is no kind {kind}")))
 }
 
 /// What the cluster decides, if it can.
 pub(crate) async fn decided<T>(order: impl Future<Output = T>) -> Result<T, Problem> {
-    tokio::time::timeout(DECIDED_MAX, order).await.map_err(|_| {
-        Problem::unavailable(
-            "no majority of the voters can be reached, so nothing is decided; the order stands and counts if one \
-             comes back",
-        )
-    })
+    tokio::time::timeout(DECIDED_MAX, order).await.map_err(|_| undecided())
+}
+
+pub(crate) fn undecided() -> Problem {
+    Problem::unavailable(
+        "no majority of the voters can be reached, so nothing is decided; the order stands and counts if one \
+         comes back",
+    )
 }
 
 pub(crate) fn fenced() -> Problem {
@@ -468,6 +438,6 @@ fn busy() -> Problem {
     Problem::unavailable("others change resources all the time, and nothing of this was done: try again")
 }
 
-const DECIDED_MAX: Duration = Duration::from_secs(10);
+pub(crate) const DECIDED_MAX: Duration = Duration::from_secs(10);
 /// So often a change is looked at anew that somebody else has overtaken.
 const TRIES: usize = 50;

@@ -70,7 +70,9 @@ pub struct Server {
 }
 
 /// A resource file may be as large as this.
-const BODY_MAX: usize = 32 << 20;
+pub const BODY_MAX: usize = 32 << 20;
+/// A backup may be as large as this: more than a cluster at all its limits writes.
+pub const BACKUP_MAX: usize = 2 << 30;
 /// An answer is kept for a client that reads none of it for so long; then its connection ends.
 #[cfg(target_os = "linux")]
 const UNREAD_FOR: Duration = Duration::from_secs(30);
@@ -209,7 +211,7 @@ fn app(node: NodeHandle, rule: Arc<Guard>) -> Router {
         .route("/v1/apply", post(resources::apply))
         .route("/v1/audit", get(audit::list))
         .route("/v1/backup", get(backup::backup))
-        .route("/v1/restore", post(backup::restore))
+        .route("/v1/restore", post(backup::restore).layer(DefaultBodyLimit::max(BACKUP_MAX)))
         .route("/v1/balances/{tenant}", get(balances::get).post(balances::pay))
         .route("/v1/calls", get(live::calls))
         .route("/v1/calls/{id}", get(live::call_by_id).delete(live::hang_up))
@@ -235,7 +237,7 @@ fn app(node: NodeHandle, rule: Arc<Guard>) -> Router {
         .route("/v1/events", get(events::stream))
         .route("/v1/homes", get(live::homes))
         .route("/v1/homes/{name}", get(live::home_by_name))
-        .route("/v1/{kind}", get(resources::list))
+        .route("/v1/{kind}", get(crate::lists::list))
         .route("/v1/{kind}/{name}", get(resources::get).put(resources::put).delete(resources::delete))
         .route("/metrics", get(metrics))
         .route("/openapi.json", get(openapi::document))
@@ -290,7 +292,8 @@ async fn wrong_method() -> Problem {
 /// What is too large is refused before it comes.
 async fn bound(request: Request, next: Next) -> Response {
     let length = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
-    if length.and_then(|length| length.parse().ok()).is_some_and(|length: usize| length > BODY_MAX) {
+    let limit = if request.uri().path() == "/v1/restore" { BACKUP_MAX } else { BODY_MAX };
+    if length.and_then(|length| length.parse().ok()).is_some_and(|length: usize| length > limit) {
         return (StatusCode::PAYLOAD_TOO_LARGE, "the body is too large").into_response();
     }
     next.run(request).await

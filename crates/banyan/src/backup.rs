@@ -27,7 +27,7 @@ pub fn backup(client: &Client, path: &Path) -> Result {
 pub fn restore(client: &Client, path: &Path) -> Result {
     let bytes =
         fs::read(path).map_err(|error| Failure::Usage(format!("cannot read {}: {error}", path.display())))?;
-    let answer = client.post("/v1/restore", "application/octet-stream", &bytes)?;
+    let answer = client.upload("/v1/restore", "application/octet-stream", &bytes, api::BACKUP_MAX)?;
     let count = |name: &str| answer.get(name).and_then(Value::as_u64).unwrap_or_default();
     say(&format!("{} resource(s), {} registration(s)", count("resources"), count("registrations")));
     let unreadable = answer.get("unreadable_passwords").and_then(Value::as_array);

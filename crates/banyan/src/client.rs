@@ -1,11 +1,12 @@
 //! The cluster's HTTP interface, as a client.
 
 use std::fmt;
-use std::io::BufReader;
+use std::io::{BufReader, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use indicatif::{ProgressBar, ProgressFinish};
 use serde::Deserializer;
 use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
@@ -50,7 +51,8 @@ impl Client {
     /// GET of a file.
     pub fn download(&self, path: &str) -> Result<Vec<u8>> {
         let request = self.agent.get(format!("{}{path}", self.endpoint));
-        self.read(self.with_token(request).call())
+        let request = request.config().timeout_global(None).timeout_connect(Some(TIMEOUT));
+        self.read(self.with_token(request.timeout_per_read(Some(TIMEOUT)).build()).call())
     }
 
     /// GET of something that may not be there.
@@ -87,6 +89,42 @@ impl Client {
     pub fn post(&self, path: &str, kind: &str, body: &[u8]) -> Result<Value> {
         let request = self.agent.post(format!("{}{path}", self.endpoint)).content_type(kind);
         self.finish(self.with_token(request).send(body))
+    }
+
+    /// POST of resources or a backup. The node answers when it has taken all of it, or has stopped making progress.
+    pub fn upload(&self, path: &str, kind: &str, body: &[u8], limit: usize) -> Result<Value> {
+        let mib = |bytes: usize| bytes.div_ceil(1 << 20);
+        if body.len() > limit {
+            return Err(Failure::Usage(format!(
+                "too large: {} MiB would be sent, and a node takes {} MiB at once; send it in parts",
+                mib(body.len()),
+                mib(limit)
+            )));
+        }
+        let request = self.agent.post(format!("{}{path}", self.endpoint)).content_type(kind);
+        let patience = TIMEOUT * (3 + body.len() / (64 << 10)) as u32;
+        let request = request.config().timeout_global(Some(patience)).timeout_connect(Some(TIMEOUT)).build();
+        let _spinner = (mib(body.len()) > 1).then(|| {
+            let spinner = ProgressBar::new_spinner()
+                .with_finish(ProgressFinish::AndClear)
+                .with_message(format!("the cluster loads {} MiB", mib(body.len())));
+            spinner.enable_steady_tick(Duration::from_millis(200));
+            spinner
+        });
+        match self.with_token(request).send(body) {
+            Err(ureq::Error::Io(error))
+                if matches!(
+                    error.kind(),
+                    ErrorKind::BrokenPipe | ErrorKind::ConnectionReset | ErrorKind::UnexpectedEof
+                ) =>
+            {
+                Err(Failure::Unreachable(format!(
+                    "{} closed the connection without an answer ({error}): the node has stopped, or refuses the token. Either all was applied or nothing: send it again",
+                    self.endpoint
+                )))
+            }
+            answer => self.finish(answer),
+        }
     }
 
     /// DELETE.
@@ -207,7 +245,7 @@ impl<'de> Visitor<'de> for Page<'_> {
                     let Page { take, next, is_wanted } = &mut self;
                     map.next_value_seed(Page { take: &mut **take, next, is_wanted })?;
                 }
-                "next" => *self.next = map.next_value()?,
+                "next" => *self.next = map.next_value::<Value>()?.as_u64(),
                 _ => drop(map.next_value::<IgnoredAny>()?),
             }
         }

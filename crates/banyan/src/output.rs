@@ -109,13 +109,16 @@ fn row(names: &[String], cell: impl Fn(&str) -> String) -> String {
     names.iter().map(|name| cell(name)).collect::<Vec<_>>().join(",") + "\n"
 }
 
-/// A list for machines that is printed as it comes.
+/// A list that is printed as it comes.
 pub struct Listing<'a> {
     out: io::BufWriter<io::Stdout>,
     format: Format,
     columns: &'a [Column],
     /// The header, from the first item on.
     names: Vec<String>,
+    /// The first items of a table, until they have given the columns their widths.
+    first: Vec<Value>,
+    widths: Vec<usize>,
     count: u64,
     is_closed: bool,
 }
@@ -123,11 +126,20 @@ pub struct Listing<'a> {
 impl<'a> Listing<'a> {
     /// A list without items yet.
     pub fn new(format: Format, columns: &'a [Column]) -> Result<Listing<'a>> {
-        if !matches!(format, Format::Json | Format::Csv) {
+        if format == Format::Toml {
             return Err(Failure::Usage("-o toml works for resources and profiles".to_owned()));
         }
         let out = io::BufWriter::with_capacity(64 << 10, io::stdout());
-        Ok(Listing { out, format, columns, names: Vec::new(), count: 0, is_closed: false })
+        Ok(Listing {
+            out,
+            format,
+            columns,
+            names: Vec::new(),
+            first: Vec::new(),
+            widths: Vec::new(),
+            count: 0,
+            is_closed: false,
+        })
     }
 
     /// Whether the reader went away: it has seen enough.
@@ -137,7 +149,9 @@ impl<'a> Listing<'a> {
 
     /// Prints an item.
     pub fn push(&mut self, item: &Value) {
-        let text = if self.format == Format::Csv {
+        let text = if self.format == Format::Table {
+            self.table_row(item)
+        } else if self.format == Format::Csv {
             let header = if self.count == 0 {
                 self.names = names(Some(item), self.columns);
                 row(&self.names, quoted)
@@ -156,6 +170,8 @@ impl<'a> Listing<'a> {
     /// Prints what ends the list.
     pub fn end(mut self) {
         let text = match (self.format, self.count) {
+            (Format::Table, _) if self.widths.is_empty() => table(&self.first, self.columns),
+            (Format::Table, _) => String::new(),
             (Format::Csv, 0) => csv(&[], self.columns),
             (Format::Csv, _) => String::new(),
             (_, 0) => "[]\n".to_owned(),
@@ -166,10 +182,34 @@ impl<'a> Listing<'a> {
         let _ = self.out.flush();
     }
 
+    fn table_row(&mut self, item: &Value) -> String {
+        let cell = |item, column: &Column| cell(at(item, column.path));
+        if !self.widths.is_empty() {
+            let cells = self
+                .columns
+                .iter()
+                .zip(&self.widths)
+                .map(|(column, width)| format!("{:width$}  ", cell(item, column)));
+            return cells.collect::<String>().trim_end().to_owned() + "\n";
+        }
+        self.first.push(item.clone());
+        if self.first.len() < MEASURED_ROWS {
+            return String::new();
+        }
+        let width = |column: &Column| {
+            self.first.iter().map(|it| cell(it, column).chars().count()).fold(column.title.len(), usize::max)
+        };
+        self.widths = self.columns.iter().map(width).collect();
+        table(&self.first, self.columns)
+    }
+
     fn write(&mut self, text: &str) {
         self.is_closed |= self.out.write_all(text.as_bytes()).is_err();
     }
 }
+
+/// A table takes the widths of its columns from so many rows.
+const MEASURED_ROWS: usize = 1_000;
 
 /// Quoted where needed (RFC 4180 §2). What a spreadsheet would run as a formula becomes text; a number is none, with or without
 /// its sign.

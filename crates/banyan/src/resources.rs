@@ -104,22 +104,25 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
         Failure::Said(2)
     })?;
     set.warnings.iter().for_each(|warning| eprintln!("{warning}"));
-    let body = config::resources_to_wire_json(&set.resources).to_string();
+    let body = config::resources_to_wire_json(&set.resources);
     let path = if args.dry_run { "/v1/apply?dry_run=true" } else { "/v1/apply" };
-    let answer = client.post(path, "application/json", body.as_bytes()).map_err(|failure| match failure {
-        // The cluster names its own view of the file; the operator has the real one.
-        Failure::Usage(text) => {
-            let exists = |kind: trunk::Kind, name: &str| !text.contains(&format!("{kind} `{name}`"));
-            let unresolved = set.unresolved(exists);
-            if unresolved.is_empty() {
-                Failure::Usage(text)
-            } else {
-                unresolved.iter().for_each(|problem| eprintln!("{problem}"));
-                Failure::Said(2)
+    let answer =
+        client.upload(path, "application/json", body.as_bytes(), api::BODY_MAX).map_err(|failure| {
+            match failure {
+                // The cluster names its own view of the file; the operator has the real one.
+                Failure::Usage(text) => {
+                    let exists = |kind: trunk::Kind, name: &str| !text.contains(&format!("{kind} `{name}`"));
+                    let unresolved = set.unresolved(exists);
+                    if unresolved.is_empty() {
+                        Failure::Usage(text)
+                    } else {
+                        unresolved.iter().for_each(|problem| eprintln!("{problem}"));
+                        Failure::Said(2)
+                    }
+                }
+                other => other,
             }
-        }
-        other => other,
-    })?;
+        })?;
     // The cluster repeats the warnings about the file, with places in what it was sent.
     let warnings =
         answer.get("warnings").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
@@ -160,6 +163,9 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         if kind.name == "cdrs" {
             return records(client, args, kind.columns);
         }
+        if kind.is_resource {
+            return list(client, args, kind);
+        }
         let query = if kind.name == "audit" { audit_query(args) } else { String::new() };
         let items = client.get(&format!("/v1/{}{query}", kind.name))?;
         for node in items.get("silent_nodes").and_then(Value::as_array).into_iter().flatten() {
@@ -177,6 +183,28 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
     }
 }
 
+/// Prints resources as they come.
+fn list(client: &Client, args: &GetArgs, kind: &Kind) -> Result {
+    let mut listing = output::Listing::new(args.output, kind.columns)?;
+    let limit = args.limit.map(|limit| format!("limit={limit}"));
+    let mut print = |summary: bool| {
+        let query: Vec<&str> =
+            limit.as_deref().into_iter().chain(summary.then_some("summary=true")).collect();
+        client.each(&format!("/v1/{}?{}", kind.name, query.join("&")), &mut |item| {
+            listing.push(&item);
+            !listing.is_closed()
+        })
+    };
+    let summary = kind.name == "tariffs" && args.output == Format::Table;
+    match print(summary) {
+        // A node that is not upgraded yet knows no summary.
+        Err(Failure::Usage(_)) if summary => print(false)?,
+        result => result?,
+    };
+    listing.end();
+    Ok(())
+}
+
 fn print_toml(client: &Client, kind: &Kind, name: Option<&str>) -> Result {
     if kind.name == "profiles" {
         say(&config::profiles_to_toml());
@@ -189,7 +217,11 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>) -> Result {
         Some(name) => format!("/v1/{}/{}?format=toml", kind.name, escape(name)),
         None => format!("/v1/{}?format=toml", kind.name),
     };
-    let answer = client.find(&path)?;
+    let answer = match name {
+        Some(_) => client.find(&path)?,
+        // A long list takes longer than other answers may.
+        None => serde_json::from_slice(&client.download(&path)?).ok(),
+    };
     match answer.as_ref().and_then(|answer| answer.get("toml")).and_then(Value::as_str) {
         Some(text) => {
             say(text);
@@ -256,7 +288,10 @@ fn filter(args: &GetArgs, kind: &str) -> Option<&'static str> {
     ];
     let texts = texts.into_iter().map(|(option, value)| (option, value.is_some()));
     let pages = kind != "audit";
-    let mut all = texts.chain([("--after", pages && after.is_some()), ("--limit", pages && limit.is_some())]);
+    let is_list =
+        args.name.is_none() && args.output != Format::Toml && kind_of(kind).is_ok_and(|it| it.is_resource);
+    let mut all = texts
+        .chain([("--after", pages && after.is_some()), ("--limit", pages && limit.is_some() && !is_list)]);
     all.find_map(|(option, is_given)| is_given.then_some(option))
 }
 
@@ -359,7 +394,7 @@ const KINDS: &[Kind] = &[
         name: "tariffs",
         singular: "tariff",
         is_resource: true,
-        columns: &[column("NAME", "name"), column("CURRENCY", "currency")],
+        columns: &[column("NAME", "name"), column("CURRENCY", "currency"), column("RATES", "rate_count")],
     },
     Kind {
         name: "regions",

@@ -31,6 +31,9 @@ pub(crate) fn duplicates(loaded: &Loaded, problems: &mut Problems<'_>) {
     let mut names: BTreeMap<(Kind, &str), &Item> = BTreeMap::new();
     let mut users: BTreeMap<&str, (&Item, Range<usize>)> = BTreeMap::new();
     for item in &loaded.items {
+        if problems.is_full(Severity::Error) {
+            return;
+        }
         let (kind, name) = (item.resource.kind(), item.resource.name());
         if let Some(first) = names.insert((kind, name), item) {
             let what = if kind.is_single() { format!("[{kind}]") } else { format!("{kind} `{name}`") };
@@ -69,7 +72,12 @@ pub(crate) fn unmet(loaded: &Loaded) -> Vec<Unmet> {
         for reference in item.resource.references() {
             if !there.contains(&(reference.kind, reference.name.as_str())) {
                 let span = item.node.span_at(&reference.path, reference.item);
-                found.push(Unmet { file: item.file, span, kind: reference.kind, name: reference.name });
+                found.push(Unmet {
+                    file: item.file,
+                    span,
+                    kind: reference.kind,
+                    name: reference.name.to_string(),
+                });
             }
         }
     }
@@ -77,15 +85,18 @@ pub(crate) fn unmet(loaded: &Loaded) -> Vec<Unmet> {
 }
 
 /// Reports references that must be met by the set.
-pub(crate) fn report_unmet(unmet: &[Unmet], loaded: &Loaded, problems: &mut Problems<'_>) {
+pub(crate) fn report_unmet<'a>(
+    unmet: impl Iterator<Item = &'a Unmet>,
+    set: &[Resource],
+    problems: &mut Problems<'_>,
+) {
+    let mut names: BTreeMap<Kind, Vec<&str>> = BTreeMap::new();
     for one in unmet {
-        let known: Vec<&str> = loaded
-            .items
-            .iter()
-            .filter(|item| item.resource.kind() == one.kind)
-            .map(|item| item.resource.name())
-            .collect();
-        let hint = match nearest::nearest(&one.name, &known) {
+        if problems.is_full(Severity::Error) {
+            return;
+        }
+        let of_kind = || set.iter().filter(|it| it.kind() == one.kind).map(Resource::name).collect();
+        let hint = match nearest::nearest(&one.name, names.entry(one.kind).or_insert_with(of_kind)) {
             Some((best, true)) => format!("did you mean `{best}`?"),
             _ => format!("add a [[{}]] of this name", one.kind),
         };
@@ -95,12 +106,14 @@ pub(crate) fn report_unmet(unmet: &[Unmet], loaded: &Loaded, problems: &mut Prob
 
 /// Settings that contradict each other, and those that are hardly meant.
 pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
-    // Trunks with a number that has no delivery of its own.
-    let numbered: BTreeSet<&str> = loaded
+    // Numbers that have no delivery of their own, by trunk.
+    let undelivered: BTreeSet<(&str, &str)> = loaded
         .items
         .iter()
         .filter_map(|item| match &item.resource {
-            Resource::Number(number) if number.delivery.is_empty() => Some(number.trunk.as_str()),
+            Resource::Number(number) if number.delivery.is_empty() => {
+                Some((number.trunk.as_str(), number.e164.as_str()))
+            }
             _ => None,
         })
         .collect();
@@ -117,10 +130,14 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
             Resource::Trunk(trunk) => {
                 peak(item, problems);
                 proofs(item, &trunk.settings.access, !trunk.accounts.is_empty(), problems);
-                if numbered.contains(trunk.name.as_str()) {
+                if undelivered
+                    .range((trunk.name.as_str(), "")..)
+                    .next()
+                    .is_some_and(|(it, _)| *it == trunk.name.as_str())
+                {
                     deliveries(item, &trunk.settings.delivery.targets, trunk.accounts.len(), problems);
                 }
-                leading_back(item, trunk, loaded, problems);
+                leading_back(item, trunk, &undelivered, problems);
                 media_ports(item, trunk.settings.media.ports, loaded, problems);
                 stays_put(item, trunk.settings.media.reinvite, loaded, problems);
                 within_region(item, trunk.region.as_ref(), loaded, problems);
@@ -290,13 +307,13 @@ fn deliveries(item: &Item, targets: &[TargetSpec], accounts: usize, problems: &m
 }
 
 /// FR41: a failover target that is another number of the same trunk, whose calls have failed.
-fn leading_back(item: &Item, trunk: &Trunk, loaded: &Loaded, problems: &mut Problems<'_>) {
-    let is_back = |called: &str| {
-        loaded.items.iter().any(|other| match &other.resource {
-            Resource::Number(it) => *it.e164 == *called && it.trunk == trunk.name && it.delivery.is_empty(),
-            _ => false,
-        })
-    };
+fn leading_back(
+    item: &Item,
+    trunk: &Trunk,
+    undelivered: &BTreeSet<(&str, &str)>,
+    problems: &mut Problems<'_>,
+) {
+    let is_back = |called: &str| undelivered.contains(&(trunk.name.as_str(), called));
     for (at, target) in trunk.settings.delivery.failover.iter().enumerate() {
         if matches!(target, TargetSpec::Number(called) if is_back(called)) {
             let span = item.node.span_at(&["delivery", "failover"], Some(at));
@@ -339,12 +356,12 @@ fn stays_put(item: &Item, reinvite: Reinvite, loaded: &Loaded, problems: &mut Pr
 
 /// FL17: a trunk is served from the published addresses of its region, and some node has to hold them.
 fn within_region(item: &Item, region: Option<&Name>, loaded: &Loaded, problems: &mut Problems<'_>) {
-    let Some(name) = region else { return };
+    let Some(name) = region.filter(|_| !loaded.nodes.is_empty()) else { return };
     let region = loaded.items.iter().find_map(|other| match &other.resource {
         Resource::Region(it) if it.name == *name => Some(it),
         _ => None,
     });
-    let Some(region) = region.filter(|_| !loaded.nodes.is_empty()) else { return };
+    let Some(region) = region else { return };
     // What each home of the nodes shows: its addresses of SIP, and that of its sound.
     let shown = loaded.nodes.iter().flat_map(|(_, node, _)| {
         let listens = node.sip.listen.iter().map(|listen| listen.address.ip());
@@ -435,6 +452,9 @@ fn sip_of(target: &TargetSpec) -> Option<&SipTarget> {
 fn ties(loaded: &Loaded, problems: &mut Problems<'_>) {
     let mut seen: BTreeMap<IpNet, Vec<(&Item, usize)>> = BTreeMap::new();
     for item in &loaded.items {
+        if problems.is_full(Severity::Warning) {
+            return;
+        }
         let Some(access) = by_address(&item.resource) else { continue };
         for (at, network) in access.networks.iter().enumerate() {
             let others = seen.entry(*network).or_default();

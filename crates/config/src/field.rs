@@ -243,10 +243,18 @@ words!(
     RouteOrder
 );
 
+const TEXT_BYTES_MAX: usize = 64 << 10;
+
 impl Textual for String {
     const WHAT: &'static str = "text";
 
     fn parse(text: &str) -> Result<Self, Complaint> {
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(Complaint::new(
+                format!("a text of {} bytes is too long", text.len()),
+                "at most 65536",
+            ));
+        }
         if text.chars().any(char::is_control) {
             return Err(Complaint::new("a control character in text", ""));
         }

@@ -82,6 +82,7 @@ impl Reader<'_> {
             table.entries.push(Entry { key, key_span, node });
             self.skip_blanks();
             if self.take(b'}') {
+                table.entries.shrink_to_fit();
                 return Ok(Value::Table(table));
             }
             if !self.take(b',') {

@@ -23,6 +23,7 @@ mod prefixes;
 mod print;
 mod problem;
 mod profiles;
+mod rates;
 mod reader;
 mod reference;
 mod routes;
@@ -47,6 +48,7 @@ pub use print::{
 };
 pub use problem::{Problem, Severity, Source};
 pub use profiles::{names as profile_names, profile, profile_to_json, profiles_to_toml};
+pub use rates::{json_parts, tariff_summary, toml_parts};
 pub use reference::{Key, node_keys, resource_keys, settings_page};
 pub use shape::resource_schema;
 pub use text::{NotText, text};
@@ -80,12 +82,13 @@ pub fn check(sources: &[Source]) -> Checked {
     let mut problems = Problems::new(sources);
     let loaded = load(sources, Notation::Toml, &Passwords::Ignore, &mut problems);
     let unmet = checks::unmet(&loaded);
-    checks::report_unmet(&unmet, &loaded, &mut problems);
     judge(&loaded, &mut problems);
     checks::steps(&loaded, Severity::Error, &mut problems);
+    let resources: Vec<Resource> = loaded.items.into_iter().map(|item| item.resource).collect();
+    checks::report_unmet(unmet.iter(), &resources, &mut problems);
     Checked {
         node: loaded.nodes.first().map(|(_, node, _)| node.clone()),
-        resources: loaded.items.into_iter().map(|item| item.resource).collect(),
+        resources,
         problems: problems.finish(),
     }
 }
@@ -98,28 +101,18 @@ pub struct ResourceSet {
     /// What is hardly meant.
     pub warnings: Vec<Problem>,
     /// References that the cluster has to meet.
-    pub external: Vec<External>,
-}
-
-/// A reference to a resource outside the set.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct External {
-    /// The kind.
-    pub kind: Kind,
-    /// The name.
-    pub name: String,
-    /// What is to be said if there is none.
-    pub problem: Problem,
+    external: Vec<checks::Unmet>,
+    /// The files, if there are such references.
+    sources: Vec<Source>,
 }
 
 impl ResourceSet {
     /// What is wrong if the cluster has only what `exists` says.
     pub fn unresolved(&self, exists: impl Fn(Kind, &str) -> bool) -> Vec<Problem> {
-        self.external
-            .iter()
-            .filter(|external| !exists(external.kind, &external.name))
-            .map(|external| external.problem.clone())
-            .collect()
+        let mut problems = Problems::new(&self.sources);
+        let unmet = self.external.iter().filter(|it| !exists(it.kind, &it.name));
+        checks::report_unmet(unmet, &self.resources, &mut problems);
+        problems.finish()
     }
 }
 
@@ -145,16 +138,9 @@ pub fn read_resources(
     if problems.has_errors() {
         return Err(problems.finish());
     }
-    let external = checks::unmet(&loaded)
-        .into_iter()
-        .filter_map(|unmet| {
-            let mut one = Problems::new(sources);
-            checks::report_unmet(std::slice::from_ref(&unmet), &loaded, &mut one);
-            let problem = one.finish().into_iter().next()?;
-            Some(External { kind: unmet.kind, name: unmet.name, problem })
-        })
-        .collect();
+    let external = checks::unmet(&loaded);
     Ok(ResourceSet {
+        sources: if external.is_empty() { Vec::new() } else { sources.to_vec() },
         resources: loaded.items.into_iter().map(|item| item.resource).collect(),
         warnings: problems.finish(),
         external,

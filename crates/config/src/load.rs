@@ -126,14 +126,15 @@ pub(crate) fn load(
             loaded.nodes.push((file, node, root.clone()));
             continue;
         }
-        for entry in &table.entries {
+        let Value::Table(table) = root.value else { continue };
+        for entry in table.entries {
             load_entry(entry, &mut sink, passwords, &mut loaded);
         }
     }
     loaded
 }
 
-fn load_entry(entry: &Entry, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>, loaded: &mut Loaded) {
+fn load_entry(entry: Entry, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>, loaded: &mut Loaded) {
     let Some(kind) = Kind::from_word(&entry.key) else {
         let mut known: Vec<&str> = Kind::ALL.iter().map(|kind| kind.word()).collect();
         known.push("node");
@@ -147,11 +148,13 @@ fn load_entry(entry: &Entry, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>,
         return;
     };
     if kind.is_single() {
-        load_one(kind, &entry.node, sink, passwords, loaded);
+        load_one(kind, entry.node, sink, passwords, loaded);
         return;
     }
-    match &entry.node.value {
-        Value::List(items) => items.iter().for_each(|item| load_one(kind, item, sink, passwords, loaded)),
+    match entry.node.value {
+        Value::List(items) => {
+            items.into_iter().for_each(|item| load_one(kind, item, sink, passwords, loaded))
+        }
         Value::Table(_) => {
             let message = format!("[{kind}] stands for one, and there may be many");
             sink.error(&entry.key_span, Complaint::new(message, &format!("write [[{kind}]]")));
@@ -160,26 +163,20 @@ fn load_entry(entry: &Entry, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>,
     }
 }
 
-fn load_one(
-    kind: Kind,
-    node: &Node,
-    sink: &mut Sink<'_, '_>,
-    passwords: &Passwords<'_>,
-    loaded: &mut Loaded,
-) {
+fn load_one(kind: Kind, node: Node, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>, loaded: &mut Loaded) {
     let before = sink.problems.count();
     let mut resource = blank_of(kind);
     if let Resource::Trunk(trunk) = &mut resource {
-        start_from_profile(trunk, node, sink);
+        start_from_profile(trunk, &node, sink);
     }
-    read(node, kind.word(), sink, passwords, |v| schema::resource(&mut resource, v));
+    read(&node, kind.word(), sink, passwords, |v| schema::resource(&mut resource, v));
     if resource.name() == PLACEHOLDER {
         return;
     }
     if sink.problems.count() > before {
         loaded.broken.push((kind, resource.name().to_owned()));
     }
-    loaded.items.push(Item { resource, file: sink.file, node: node.clone() });
+    loaded.items.push(Item { resource, file: sink.file, node });
 }
 
 /// A trunk's defaults are those of the profile that it names.
@@ -214,9 +211,12 @@ pub(crate) fn blank_of(kind: Kind) -> Resource {
         Kind::Flow => {
             Resource::Flow(Flow { name, fallout: None, fallout_via: FalloutVia::Trunk, steps: Vec::new() })
         }
-        Kind::Tariff => {
-            Resource::Tariff(Tariff { name, currency: String::new(), increments: [1, 1], rates: Vec::new() })
-        }
+        Kind::Tariff => Resource::Tariff(Tariff {
+            name,
+            currency: String::new(),
+            increments: [1, 1],
+            rates: trunk::Rates::default(),
+        }),
         Kind::Emergency => Resource::Emergency(Emergency { numbers: Vec::new(), gateways: Vec::new() }),
         Kind::Cnam => {
             Resource::Cnam(Cnam { url: String::new(), timeout: std::time::Duration::from_millis(500) })

@@ -1,17 +1,18 @@
 //! Resources as TOML that can be applied again, as JSON, and the difference between two of them.
 
-use trunk::Resource;
+use trunk::{Kind, Resource};
 
 use crate::load::blank_of;
 use crate::out::{Out, Shown, inline, to_toml};
 use crate::profiles;
+use crate::rates;
 use crate::schema;
 use crate::writer::Writer;
 
 /// A resource as TOML: what differs from its profile. Passwords are printed as `password_stored = true`.
 pub fn resource_to_toml(resource: &Resource) -> String {
     let mut text = String::new();
-    if let Out::Table(entries) = brief(resource) {
+    if let Out::Table(entries) = brief(resource, false) {
         let kind = resource.kind();
         let shown = if kind.is_single() { Shown::Present } else { Shown::Repeated };
         to_toml(&kind.to_string(), shown, &entries, &mut text);
@@ -30,51 +31,26 @@ pub fn resource_to_json(resource: &Resource) -> serde_json::Value {
     whole(resource, false).to_json()
 }
 
-/// Resources as a file in JSON, with their passwords: for the way from `banyan apply` to the cluster alone.
-pub fn resources_to_wire_json<'r>(resources: impl IntoIterator<Item = &'r Resource>) -> serde_json::Value {
-    let mut file = serde_json::Map::new();
+/// Resources as a file in JSON, with their passwords: for the way from `banyan apply` to the cluster alone. It has what
+/// differs from their profiles, so a node that is not upgraded yet is sent no new key that is not set.
+pub fn resources_to_wire_json<'r>(resources: impl IntoIterator<Item = &'r Resource>) -> String {
+    let mut kinds: Vec<(Kind, String)> = Vec::new();
     for resource in resources {
-        let mut tree = whole(resource, true).to_json();
-        let kind = resource.kind();
-        leave_out_newer(&mut tree, &brief(resource).to_json());
-        if kind.is_single() {
-            file.insert(kind.to_string(), tree);
-            continue;
-        }
-        let list = file.entry(kind.to_string()).or_insert_with(|| serde_json::Value::Array(Vec::new()));
-        if let serde_json::Value::Array(list) = list {
-            list.push(tree);
-        }
-    }
-    serde_json::Value::Object(file)
-}
-
-/// Keys that the first release does not know, by their tables.
-const NEWER: [(&str, &str); 8] = [
-    ("access", "qop"),
-    ("identity", "dial_prefixes"),
-    ("identity", "sent_prefixes"),
-    ("timers", "refresh"),
-    ("", "trace"),
-    ("", "credit"),
-    // Of gateways. Without it a trunk says the same.
-    ("", "tenant"),
-    ("", "tariff"),
-];
-
-/// Such a key is sent only where a resource differs from its profile in it: a node that is not upgraded yet takes the rest.
-fn leave_out_newer(tree: &mut serde_json::Value, brief: &serde_json::Value) {
-    for (table, key) in NEWER {
-        // The resource itself has no name.
-        let (brief, tree) = match table {
-            "" => (Some(brief), Some(&mut *tree)),
-            _ => (brief.get(table), tree.get_mut(table)),
+        let text = match resource {
+            Resource::Tariff(_) => rates::json_parts(resource.clone()).collect(),
+            _ => brief(resource, true).to_json().to_string(),
         };
-        let differs = brief.is_some_and(|table| table.get(key).is_some());
-        if let Some(table) = tree.and_then(serde_json::Value::as_object_mut).filter(|_| !differs) {
-            table.shift_remove(key);
+        match kinds.iter_mut().find(|(kind, _)| *kind == resource.kind()) {
+            Some((kind, all)) if kind.is_single() => *all = text,
+            Some((_, all)) => all.extend([",", &text]),
+            None => kinds.push((resource.kind(), text)),
         }
     }
+    let members = kinds.into_iter().map(|(kind, all)| match kind.is_single() {
+        true => format!("\"{kind}\":{all}"),
+        false => format!("\"{kind}\":[{all}]"),
+    });
+    format!("{{{}}}", members.collect::<Vec<_>>().join(","))
 }
 
 /// One key that an apply would change.
@@ -90,12 +66,17 @@ pub struct Difference {
 
 /// What putting `new` in the place of `old` changes. A new password shows as a change, never as itself.
 pub fn diff(old: Option<&Resource>, new: &Resource) -> Vec<Difference> {
+    let (mut old, mut new) = (old.cloned(), new.clone());
+    let old_rates = old.as_mut().map(rates::take_rates).unwrap_or_default();
+    let rates = rates::diff(&old_rates, &rates::take_rates(&mut new));
+    let (old, new) = (old.as_ref(), &new);
     let base = match old {
         Some(old) => whole(old, false),
         None => Out::Table(Vec::new()),
     };
     let mut found = Vec::new();
     compare("", &base, &whole(new, false), &mut found);
+    found.extend(rates);
     for key in old.map(|old| new_passwords(old, new)).unwrap_or_default() {
         let hidden = Some("***".to_owned());
         found.push(Difference { key: key.to_owned(), old: hidden.clone(), new: hidden });
@@ -165,12 +146,12 @@ fn whole(resource: &Resource, reveals: bool) -> Out {
 }
 
 /// What differs from a resource of which nothing but its name and profile is written.
-fn brief(resource: &Resource) -> Out {
+fn brief(resource: &Resource, reveals: bool) -> Out {
     let mut base = blank_of(resource.kind());
     if let (Resource::Trunk(trunk), Resource::Trunk(base)) = (resource, &mut base)
         && let Some(settings) = profiles::profile(&trunk.profile)
     {
         base.settings = settings.clone();
     }
-    whole(resource, false).without(&whole(&base, false))
+    whole(resource, reveals).without(&whole(&base, false))
 }

@@ -85,6 +85,12 @@ impl<'a> Problems<'a> {
         self.found.iter().any(|(_, _, problem)| problem.severity == Severity::Error)
     }
 
+    /// Whether no more of this severity are kept. Warnings take no room from mistakes.
+    pub(crate) fn is_full(&self, severity: Severity) -> bool {
+        self.found.len() >= PROBLEMS_MAX
+            && self.found.iter().filter(|(_, _, it)| it.severity == severity).count() >= PROBLEMS_MAX
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.found.len()
     }
@@ -111,7 +117,7 @@ impl<'a> Problems<'a> {
         hint: Option<String>,
     ) {
         let Some(source) = self.sources.get(file) else { return };
-        if self.found.len() >= PROBLEMS_MAX {
+        if self.is_full(severity) {
             return;
         }
         let (line, column) = line_and_column(&source.text, span.start);

@@ -290,15 +290,21 @@ fn tariff<V: Visit>(it: &mut Tariff, v: &mut V) {
     v.needed("name", &mut it.name);
     v.checked("currency", &mut it.currency, rules::currency);
     v.field("increments", &mut it.increments);
-    let new = || Rate { prefix: String::new(), per_minute: Money::default(), setup: Money::default() };
-    v.tables("rates", &mut it.rates, new, |rate, v| {
-        let (mut prefix, mut incoming) = (rate.number_prefix().to_owned(), rate.is_incoming());
-        v.checked("prefix", &mut prefix, rules::prefix);
-        v.field("incoming", &mut incoming);
-        rate.set_numbers(&prefix, incoming);
-        v.field("per_minute", &mut rate.per_minute);
-        v.field("setup", &mut rate.setup);
-    });
+    let new = || Rate { prefix: "".into(), per_minute: Money::default(), setup: Money::default() };
+    let mut rates: Vec<Rate> = it.rates.iter().cloned().collect();
+    v.tables("rates", &mut rates, new, rate);
+    if !it.rates.iter().eq(&rates) {
+        it.rates = rates.into();
+    }
+}
+
+pub(crate) fn rate<V: Visit>(rate: &mut Rate, v: &mut V) {
+    let (mut prefix, mut incoming) = (rate.number_prefix().to_owned(), rate.is_incoming());
+    v.checked("prefix", &mut prefix, rules::prefix);
+    v.field("incoming", &mut incoming);
+    rate.set_numbers(&prefix, incoming);
+    v.field("per_minute", &mut rate.per_minute);
+    v.field("setup", &mut rate.setup);
 }
 
 fn route<V: Visit>(it: &mut Route, v: &mut V) {

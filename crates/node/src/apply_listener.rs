@@ -62,6 +62,7 @@ impl Applied for ApplyListener {
                         });
                     }
                 }
+                Delta::Retired(resources) => crate::world::free_behind_calls(resources.clone()),
                 Delta::HomeMoved { from, to, .. } => {
                     if from.is_some() && *to == Some(parts.site.cluster.node()) {
                         add(&parts.site.metrics.takeovers);

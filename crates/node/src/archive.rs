@@ -48,10 +48,7 @@ impl Archive {
 
     /// The resources have changed.
     pub(crate) fn heed(&self, resources: &Resources) {
-        let mut trunks = resources.trunks.values().map(|it| &it.settings);
-        let mut gateways = resources.gateways.values().map(|it| &it.settings);
-        let is_on = trunks.any(is_disk) || gateways.any(is_disk);
-        self.is_on.store(is_on, Ordering::Relaxed);
+        self.is_on.store(resources.is_any_traced(), Ordering::Relaxed);
     }
 
     /// Whether messages are wanted at all.

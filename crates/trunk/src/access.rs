@@ -76,7 +76,7 @@ pub enum Identified {
 impl Resources {
     /// Who is calling, by the seven rules of the contract: the first that matches decides.
     pub fn identify(&self, asked: &RequestOrigin<'_>) -> Identified {
-        let found = self.index.candidates(asked.source.ip(), asked.transport, asked.local_port);
+        let found = self.index.sources.candidates(asked.source.ip(), asked.transport, asked.local_port);
         if found.is_empty() {
             return Identified::Unknown;
         }
@@ -116,7 +116,7 @@ impl Resources {
     /// Who registers: whoever its credentials say, since a binding leads calls away (KW22). An address or a prefix
     /// proves nothing here.
     pub fn identify_registrant(&self, asked: &RequestOrigin<'_>) -> Identified {
-        let found = self.index.candidates(asked.source.ip(), asked.transport, asked.local_port);
+        let found = self.index.sources.candidates(asked.source.ip(), asked.transport, asked.local_port);
         if found.is_empty() {
             return Identified::Unknown;
         }
@@ -139,44 +139,45 @@ impl Resources {
     /// The trunk that has an account of this name, wherever its requests may come from, and which account it is.
     pub fn owner_of(&self, username: &str) -> Option<(&Arc<Trunk>, u8)> {
         let (name, account) = self.index.account(username)?;
-        Some((self.trunks.get(name)?, *account))
+        Some((self.trunks.get(name)?, account))
     }
 
     /// Whether anyone admits this source: for OPTIONS, and before anything is kept for a stranger.
     pub fn is_known(&self, source: SocketAddr, transport: Transport, local_port: u16) -> bool {
-        !self.index.candidates(source.ip(), transport, local_port).is_empty()
+        !self.index.sources.candidates(source.ip(), transport, local_port).is_empty()
     }
 
     /// Whether any trunk or gateway names the source by its address, and not only takes whoever authenticates.
     pub fn is_named(&self, source: SocketAddr, transport: Transport, local_port: u16) -> bool {
-        let found = self.index.candidates(source.ip(), transport, local_port);
+        let found = self.index.sources.candidates(source.ip(), transport, local_port);
         found.iter().any(|(_, admitted)| *admitted != Admitted::Open)
     }
 
     /// What is served to whoever may speak from this source, before it has said who it is: where several may, to the one with
     /// the longest network.
     pub fn access_at(&self, source: SocketAddr, transport: Transport, local_port: u16) -> Option<&Access> {
-        let found = self.index.candidates(source.ip(), transport, local_port);
+        let found = self.index.sources.candidates(source.ip(), transport, local_port);
         found.first().map(|(candidate, _)| &candidate.settings().access)
     }
 
     /// Whether this party admits the source: for requests inside a dialog. The source's port never matters, and a
     /// gateway may also speak from the address of a target that its calls were sent to.
     pub fn admits(&self, party: &Party, source: SocketAddr, transport: Transport, local_port: u16) -> bool {
-        let found = self.index.candidates(source.ip(), transport, local_port);
+        let found = self.index.sources.candidates(source.ip(), transport, local_port);
         let is_candidate = found.iter().any(|(candidate, _)| match (candidate, party) {
             (Candidate::Trunk(trunk), Party::Trunk { name, .. }) => trunk.name == *name,
             (Candidate::Gateway(gateway), Party::Gateway { name }) => gateway.name == *name,
             _ => false,
         });
-        let by_username = |name| self.index.admits_by_username(name, source.ip(), transport, local_port);
+        let by_username =
+            |name| self.index.sources.admits_by_username(name, source.ip(), transport, local_port);
         is_candidate || party.trunk().is_some_and(by_username) || self.is_target_of(party, source)
     }
 
     fn is_target_of(&self, party: &Party, source: SocketAddr) -> bool {
         match party {
             Party::Gateway { name } => {
-                self.gateways.get(name).is_some_and(|it| self.index.is_target(it, source.ip(), None))
+                self.gateways.get(name).is_some_and(|it| self.index.sources.is_target(it, source.ip(), None))
             }
             Party::Trunk { .. } => false,
         }
@@ -185,9 +186,12 @@ impl Resources {
     /// Rule 1: the owner of the user name that the request claims.
     fn claimed(&self, asked: &RequestOrigin<'_>, found: &Found<'_>) -> Option<(&Arc<Trunk>, u8)> {
         let (trunk, account) = self.owner_of(asked.username?)?;
-        let admits =
-            self.index.admits_by_username(&trunk.name, asked.source.ip(), asked.transport, asked.local_port)
-                || trunks(found).any(|(it, _)| it.name == trunk.name);
+        let admits = self.index.sources.admits_by_username(
+            &trunk.name,
+            asked.source.ip(),
+            asked.transport,
+            asked.local_port,
+        ) || trunks(found).any(|(it, _)| it.name == trunk.name);
         (admits && trunk.access.takes(AuthMethod::Digest)).then_some((trunk, account))
     }
 
@@ -202,7 +206,7 @@ impl Resources {
     fn by_target(&self, found: &Found<'_>, source: SocketAddr) -> Option<Arc<Gateway>> {
         found.iter().find_map(|(candidate, _)| match candidate {
             Candidate::Gateway(gateway)
-                if self.index.is_target(gateway, source.ip(), Some(source.port())) =>
+                if self.index.sources.is_target(gateway, source.ip(), Some(source.port())) =>
             {
                 Some(Arc::clone(gateway))
             }
@@ -215,7 +219,8 @@ impl Resources {
     fn by_account(&self, found: &Found<'_>, asked: &RequestOrigin<'_>, known: Arc<Gateway>) -> Arc<Gateway> {
         let speaks = |gateway: &Gateway, why: Admitted| {
             let port = Some(asked.source.port());
-            matches!(why, Admitted::Network(_)) || self.index.is_target(gateway, asked.source.ip(), port)
+            matches!(why, Admitted::Network(_))
+                || self.index.sources.is_target(gateway, asked.source.ip(), port)
         };
         let called = found.iter().find_map(|(candidate, why)| match candidate {
             Candidate::Gateway(it) if it.registers(asked.request_user) && speaks(it, *why) => Some(it),

@@ -47,7 +47,7 @@ struct Ways {
 #[derive(Debug, Clone)]
 struct Carrier {
     gateway: Arc<Gateway>,
-    prices: Option<Arc<Prices>>,
+    tariff: Option<Arc<Tariff>>,
 }
 
 /// Who is tried first: the lowest. Equal ones take turns by their weights.
@@ -57,14 +57,11 @@ type Candidates<'a> = SmallVec<[(Rank, Carried<'a>); 4]>;
 
 impl Carriers {
     pub(crate) fn of(resources: &Resources) -> Carriers {
-        let mut prices: BTreeMap<&Name, Arc<Prices>> = BTreeMap::new();
         let mut carriers = Carriers::default();
         let mut known: BTreeMap<&Name, Carrier> = BTreeMap::new();
         for gateway in resources.gateways.values() {
             let tariff = gateway.tariff.as_ref().and_then(|name| resources.tariffs.get(name));
-            let prices =
-                tariff.map(|it| prices.entry(&it.name).or_insert_with(|| Arc::new(Prices::of(it))).clone());
-            let carrier = Carrier { gateway: gateway.clone(), prices };
+            let carrier = Carrier { gateway: gateway.clone(), tariff: tariff.cloned() };
             let gateways = &mut carriers.ways(gateway.tenant.as_ref()).gateways;
             if gateway.prefixes.is_empty() {
                 gateways.entry("").push(carrier.clone());
@@ -163,31 +160,9 @@ fn in_order<'a>(mut waiting: Candidates<'a>, draws: &mut Draws) -> Vec<Carried<'
 
 impl Carrier {
     fn carried<'a>(&'a self, route: Option<&'a Arc<Route>>, prefix: &'a str, called: &str) -> Carried<'a> {
-        let price = self.prices.as_ref().and_then(|prices| prices.of_number(called));
+        let price =
+            self.tariff.as_ref().and_then(|it| it.charge(it.rates.longest(called, false)?, COMPARED_MS));
         Carried { gateway: &self.gateway, route, prefix, price }
-    }
-}
-
-/// What a carrier charges for a call of [`COMPARED_MS`], by the first digits of the number.
-#[derive(Debug)]
-struct Prices(Prefixes<Option<Money>>);
-
-impl Prices {
-    fn of(tariff: &Tariff) -> Prices {
-        let mut prices = Prefixes::default();
-        for rate in tariff.rates.iter().filter(|rate| !rate.is_incoming()) {
-            prices.insert(rate.number_prefix(), tariff.charge(rate, COMPARED_MS));
-        }
-        Prices(prices)
-    }
-
-    /// By the same rate as [`Tariff::rate`] finds.
-    fn of_number(&self, number: &str) -> Option<Money> {
-        let digits = number.strip_prefix('+');
-        let found = [Some(number), digits].into_iter().flatten().filter_map(|text| self.0.of(text).next());
-        let longest =
-            |(prefix, _): &(&str, _)| (prefix.trim_start_matches('+').len(), prefix.starts_with('+'));
-        *found.max_by_key(longest)?.1
     }
 }
 

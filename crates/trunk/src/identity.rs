@@ -210,8 +210,11 @@ impl Resources {
             return None;
         }
         if trunk.caller_ids.is_empty() {
-            let own = self.index.numbers_of(&trunk.name);
-            return own.iter().find(|own| same(own, number)).map(|own| own.to_string());
+            let own = self.index.links.numbers_of(&trunk.name)?;
+            let digits = number.strip_prefix('+').unwrap_or(number);
+            return [format!("+{digits}"), digits.to_owned()]
+                .into_iter()
+                .find(|it| own.contains(it.as_str()));
         }
         let mut listed = trunk.caller_ids.iter().map(|own| trunk.identity.number(own));
         listed.find(|own| same(own, number)).map(Cow::into_owned)
@@ -220,7 +223,7 @@ impl Resources {
     /// What is shown instead of a foreign number: nothing, where a trunk has no number at all.
     fn default_caller_id<'a>(&'a self, trunk: &'a Trunk) -> Cow<'a, str> {
         let listed = trunk.default_caller_id.as_deref().or(trunk.caller_ids.first().map(String::as_str));
-        let own = || self.index.numbers_of(&trunk.name).first().map(|name| name.as_str());
+        let own = || self.index.links.numbers_of(&trunk.name)?.get_min().map(|name| name.as_str());
         listed.or_else(own).map(|number| trunk.identity.number(number)).unwrap_or_default()
     }
 }

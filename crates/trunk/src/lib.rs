@@ -20,11 +20,13 @@
 
 mod access;
 mod bindings;
+mod capacity;
 mod carriers;
 mod country;
 mod delivery;
 mod destinations;
 mod dialled;
+mod draft;
 mod failover;
 #[cfg(test)]
 mod fixture;
@@ -42,6 +44,7 @@ mod plan;
 mod probed;
 pub mod prober;
 mod quirk;
+mod rates;
 mod rating;
 mod redirect;
 mod references;
@@ -64,13 +67,15 @@ mod words;
 
 pub use access::{Identified, RequestOrigin};
 pub use bindings::{Bindings, NoBindings, Registered};
+pub use capacity::{NUMBERS_MAX, RATES_MAX, TRUNKS_MAX, check_capacity};
 pub use carriers::{COMPARED_MS, Carried};
 pub use country::is_country;
 pub use delivery::InFlow;
+pub use draft::{Draft, Row};
 pub use failover::{Next, Outcome};
 pub use headers::{Fate, PLACEHOLDERS, Way, fate, is_hidden, is_same_header};
 pub use identity::{Caller, Given, Presented, Received};
-pub use index::{Hosts, Index};
+pub use index::Hosts;
 pub use locate::{Hop, Question, Records, Wanted};
 pub use name::{Name, NameError};
 pub use names::{Answer, Names};
@@ -80,6 +85,7 @@ pub use party::{Direction, Party, Scope, Side, Slot, Transport};
 pub use plan::{Plan, Registration, Target};
 pub use probed::Probed;
 pub use quirk::Quirk;
+pub use rates::Rates;
 pub use rating::{Charged, Covered, Price, Rated};
 pub use redirect::{Forwarded, Forwards, Offered, Redirected, Unfollowed};
 pub use references::Reference;
@@ -89,7 +95,7 @@ pub use resource::{
     Account, Cnam, Emergency, FalloutVia, Flow, FlowValue, Gateway, Kind, Money, Number, Rate, Region,
     Resource, Stir, Sum, Tariff, Tenant, Trunk,
 };
-pub use resources::{Applied, ApplyError, Change, DeleteError, Mention, Resources};
+pub use resources::{Applied, ApplyError, Change, DeleteError, Mention, Resources, Table};
 pub use route::{Route, RouteOrder};
 pub use secret::Secret;
 pub use settings::{LimitKind, Settings};

@@ -31,6 +31,11 @@ impl Name {
         if starts_well && stays_well { Ok(Name(Arc::from(text))) } else { Err(NameError::Character) }
     }
 
+    /// Sorts before every name: where a range of an index begins.
+    pub(crate) fn least() -> Name {
+        Name(Arc::default())
+    }
+
     /// The name's text.
     pub fn as_str(&self) -> &str {
         &self.0

@@ -107,6 +107,7 @@ impl<'a> Gate<'a> {
         let port = target.port.unwrap_or_else(|| target.transport().default_port());
         self.0
             .index
+            .sources
             .gateway_at(SocketAddr::new(ip, port))
             .filter(|_| claim(trunk, ip) < IpNet::from(ip).prefix_len())
     }
@@ -115,17 +116,22 @@ impl<'a> Gate<'a> {
     /// comes from our addresses, so a trunk's calls are not delivered there.
     pub fn is_carrier_address(self, trunk: &Trunk, ip: IpAddr) -> bool {
         let is_foreign = |it: &Gateway| it.tenant.is_none() || it.tenant != trunk.tenant;
-        self.0.index.gateways_at(ip).any(|(gateway, length)| is_foreign(gateway) && length > claim(trunk, ip))
+        self.0
+            .index
+            .sources
+            .gateways_at(ip)
+            .any(|(gateway, length)| is_foreign(gateway) && length > claim(trunk, ip))
     }
 
     /// The tenants of the gateways at an address and port, unless a trunk of `tenant` has a better claim to it.
     pub fn carriers_at(self, ip: IpAddr, port: u16, tenant: &Name) -> Vec<Option<&'a Name>> {
-        if let Some(gateway) = self.0.index.gateway_at(SocketAddr::new(ip, port)) {
+        if let Some(gateway) = self.0.index.sources.gateway_at(SocketAddr::new(ip, port)) {
             return vec![gateway.tenant.as_ref()];
         }
-        let own = self.0.index.claim_of(tenant, ip);
+        let own = self.0.index.sources.claim_of(tenant, ip);
         self.0
             .index
+            .sources
             .gateways_at(ip)
             .filter(|(_, length)| *length > own)
             .map(|(it, _)| it.tenant.as_ref())
@@ -136,9 +142,9 @@ impl<'a> Gate<'a> {
     pub fn names_gateway(self, trunk: &Trunk, host: &Host, port: u16) -> bool {
         let name = match host {
             Host::Ip(ip) => {
-                let is_target = self.0.index.gateway_at(SocketAddr::new(*ip, port)).is_some();
+                let is_target = self.0.index.sources.gateway_at(SocketAddr::new(*ip, port)).is_some();
                 return is_target
-                    || self.0.index.gateways_at(*ip).any(|(_, length)| length > claim(trunk, *ip));
+                    || self.0.index.sources.gateways_at(*ip).any(|(_, length)| length > claim(trunk, *ip));
             }
             Host::Name(name) => name.trim_end_matches('.'),
         };

@@ -1,11 +1,11 @@
 //! Which targets are asked by OPTIONS, and as whose `probe` says.
 
-use std::collections::BTreeMap;
+use imbl::OrdMap;
 
 use crate::name::Name;
 use crate::resources::Resources;
 use crate::settings::Probe;
-use crate::target::{SipTarget, TargetSpec};
+use crate::target::SipTarget;
 
 /// How a target is asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,63 +19,13 @@ pub struct Probed {
 impl Resources {
     /// The targets of gateways and delivery lists whose owner probes, each once, without its user. Where several own it, it
     /// is asked as the most eager of them says.
-    pub fn probed(&self) -> &BTreeMap<SipTarget, Probed> {
-        &self.index.probed.0
-    }
-}
-
-/// What [`Resources::probed`] gives.
-#[derive(Debug, Default)]
-pub(crate) struct ProbedTargets(BTreeMap<SipTarget, Probed>);
-
-impl ProbedTargets {
-    pub(crate) fn of(resources: &Resources) -> ProbedTargets {
-        let mut probed = ProbedTargets::default();
-        for gateway in resources.gateways.values() {
-            let registrar = gateway.register.then_some(&gateway.name);
-            for target in &gateway.targets {
-                probed.add(target, &gateway.probe, registrar);
-            }
-        }
-        for trunk in resources.trunks.values() {
-            for spec in trunk.delivery.targets.iter().chain(&trunk.delivery.failover) {
-                probed.add_spec(spec, &trunk.probe);
-            }
-        }
-        // Most numbers go where their trunk goes.
-        for number in resources.numbers.values().filter(|number| !number.delivery.is_empty()) {
-            let Some(owner) = resources.trunks.get(&number.trunk) else { continue };
-            for spec in &number.delivery {
-                probed.add_spec(spec, &owner.probe);
-            }
-        }
-        probed
+    pub fn probed(&self) -> &OrdMap<SipTarget, Probed> {
+        self.index.probes.probed()
     }
 
-    fn add_spec(&mut self, spec: &TargetSpec, probe: &Probe) {
-        match spec {
-            TargetSpec::Sip(target) => self.add(target, probe, None),
-            TargetSpec::Srv(domain) => self.add(&SipTarget::of_domain(domain), probe, None),
-            TargetSpec::Account(_)
-            | TargetSpec::Flow(_)
-            | TargetSpec::Number(_)
-            | TargetSpec::Trunk { .. } => {}
-        }
-    }
-
-    fn add(&mut self, target: &SipTarget, probe: &Probe, registrar: Option<&Name>) {
-        let target = target.peer();
-        if probe.interval.is_zero() {
-            return;
-        }
-        let known = self
-            .0
-            .entry(target)
-            .or_insert_with(|| Probed { probe: probe.clone(), registrar: registrar.cloned() });
-        if probe.interval < known.probe.interval {
-            known.probe = probe.clone();
-        }
-        known.registrar = known.registrar.take().or_else(|| registrar.cloned());
+    /// Rises whenever a probed target, a trunk or a gateway may have changed. It is this node's own count.
+    pub fn probes_version(&self) -> u64 {
+        self.index.probes.changes()
     }
 }
 

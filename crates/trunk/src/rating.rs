@@ -90,12 +90,7 @@ impl Tariff {
     /// The rate that counts for a call: that of the longest prefix.
     pub fn rate(&self, call: Rated<'_>) -> Charged<'_> {
         let incoming = call.direction == Direction::In;
-        let rates = self.rates.iter().filter(|rate| rate.is_incoming() == incoming && rate.is_for(call.to));
-        let rate = rates.max_by_key(|rate| {
-            let digits = rate.number_prefix().trim_start_matches('+').len();
-            (digits, rate.number_prefix().starts_with('+'))
-        });
-        match rate {
+        match self.rates.longest(call.to, incoming) {
             Some(rate) => Charged::By(rate),
             None if incoming => Charged::Nobody,
             None => Charged::Unknown,
@@ -125,14 +120,7 @@ impl Rate {
 
     /// Says both.
     pub fn set_numbers(&mut self, prefix: &str, incoming: bool) {
-        self.prefix = if incoming { format!("{INCOMING}{prefix}") } else { prefix.to_owned() };
-    }
-
-    /// A prefix with a `+` is for international numbers alone: extension 3120 is not in the Netherlands.
-    fn is_for(&self, number: &str) -> bool {
-        let prefix = self.number_prefix();
-        number.starts_with(prefix)
-            || number.strip_prefix('+').is_some_and(|digits| digits.starts_with(prefix))
+        self.prefix = if incoming { format!("{INCOMING}{prefix}").into() } else { prefix.into() };
     }
 }
 
@@ -149,7 +137,7 @@ mod tests {
 
     fn tariff(increments: [u32; 2], rates: &[(&str, &str, &str)]) -> Tariff {
         let rate = |&(prefix, per_minute, setup): &(&str, &str, &str)| Rate {
-            prefix: prefix.to_owned(),
+            prefix: (*prefix).into(),
             per_minute: money(per_minute),
             setup: money(setup),
         };
@@ -251,6 +239,6 @@ mod tests {
     fn no_price_overflows() {
         let dear = tariff([1, 1], &[("+31", "18446744073709.551615", "18446744073709.551615")]);
         assert_eq!(amount(&dear, "+31201234567", u64::MAX), None);
-        assert_eq!(dear.covers(&dear.rates[0], u64::MAX, Money(u64::MAX)), None);
+        assert_eq!(dear.covers(dear.rates.iter().next().unwrap(), u64::MAX, Money(u64::MAX)), None);
     }
 }

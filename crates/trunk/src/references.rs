@@ -14,7 +14,7 @@ pub struct Reference {
     /// The kind named.
     pub kind: Kind,
     /// The name.
-    pub name: String,
+    pub name: Name,
     /// Where it stands: keys, then the place in a list.
     pub path: Vec<&'static str>,
     /// The place in the list that the last key holds.
@@ -70,14 +70,14 @@ fn settings(found: &mut Vec<Reference>, settings: &crate::settings::Settings) {
 
 fn gateways(found: &mut Vec<Reference>, gateways: &[Name]) {
     for (item, name) in gateways.iter().enumerate() {
-        let (kind, name) = (Kind::Gateway, name.to_string());
+        let (kind, name) = (Kind::Gateway, name.clone());
         found.push(Reference { kind, name, path: vec!["gateways"], item: Some(item) });
     }
 }
 
 fn one(found: &mut Vec<Reference>, kind: Kind, name: Option<&Name>, path: &[&'static str]) {
     if let Some(name) = name {
-        found.push(Reference { kind, name: name.to_string(), path: path.to_vec(), item: None });
+        found.push(Reference { kind, name: name.clone(), path: path.to_vec(), item: None });
     }
 }
 
@@ -90,21 +90,14 @@ fn targets(found: &mut Vec<Reference>, targets: &[TargetSpec], path: &[&'static 
                 continue;
             }
         };
-        found.push(Reference { kind, name: name.to_string(), path: path.to_vec(), item: Some(item) });
+        found.push(Reference { kind, name: name.clone(), path: path.to_vec(), item: Some(item) });
     }
 }
 
 impl Resources {
     /// Who names this resource. A resource that names only itself is in nobody's way.
-    pub fn mentions(&self, kind: Kind, name: &str) -> Vec<Mention> {
-        let mut by = Vec::new();
-        self.each(&mut |resource| {
-            let names_it = resource.references().iter().any(|r| r.kind == kind && r.name == name);
-            if names_it && !(resource.kind() == kind && resource.name() == name) {
-                by.push(Mention { kind: resource.kind(), name: resource.name().to_owned() });
-            }
-        });
-        by
+    pub fn mentions<'a>(&'a self, kind: Kind, name: &'a Name) -> impl Iterator<Item = Mention> + 'a {
+        self.index.links.mentions(kind, name)
     }
 
     /// Whether there is such a resource.
@@ -125,21 +118,13 @@ impl Resources {
         }
     }
 
-    pub(crate) fn check_references(&self) -> Result<(), ApplyError> {
-        let mut wrong = None;
-        self.each(&mut |resource| {
-            if wrong.is_some() {
-                return;
-            }
-            wrong = resource.references().into_iter().find(|r| !self.contains(r.kind, &r.name)).map(|r| {
-                let by = Mention { kind: resource.kind(), name: resource.name().to_owned() };
-                ApplyError::Dangling { by, kind: r.kind, name: r.name }
-            });
-        });
-        match wrong {
-            Some(error) => Err(error),
-            None => self.check_usernames().and_then(|()| self.check_ways()),
+    /// Checks what has changed since [`Resources::settle`].
+    pub(crate) fn check(&self) -> Result<(), ApplyError> {
+        if let Some((by, kind, name)) = self.index.links.dangling() {
+            return Err(ApplyError::Dangling { by, kind, name: name.to_string() });
         }
+        self.index.check_usernames()?;
+        if self.index.carriers.is_none() { self.check_ways() } else { Ok(()) }
     }
 
     /// Whether routes and prices leave no doubt where a call goes.
@@ -169,25 +154,6 @@ impl Resources {
             Some((second, _)) => Err(ApplyError::Currencies { first: first.clone(), second: second.clone() }),
             None => Ok(()),
         }
-    }
-
-    fn check_usernames(&self) -> Result<(), ApplyError> {
-        let mut owners: BTreeMap<&str, &Name> = BTreeMap::new();
-        for trunk in self.trunks.values() {
-            for account in &trunk.accounts {
-                match owners.insert(&account.username, &trunk.name) {
-                    Some(first) if *first != trunk.name => {
-                        return Err(ApplyError::SharedUsername {
-                            username: account.username.clone(),
-                            first: first.clone(),
-                            second: trunk.name.clone(),
-                        });
-                    }
-                    _ => {}
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Replaces each `password_stored = true` by the password that is stored.
@@ -236,14 +202,5 @@ impl Resources {
             }
         }
         Ok(resource)
-    }
-
-    /// Calls `visit` with every resource that can name another.
-    fn each(&self, visit: &mut dyn FnMut(&Resource)) {
-        for kind in [Kind::Trunk, Kind::Gateway, Kind::Number, Kind::Flow, Kind::Emergency, Kind::Route] {
-            for resource in self.all(kind) {
-                visit(&resource);
-            }
-        }
     }
 }

@@ -3,6 +3,7 @@
 //! One struct per table of the resource file, with every key of it, resolved against its profile. This is the
 //! form that replicated state stores: positional, nothing left out.
 
+use smol_str::SmolStr;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::Name;
 use crate::number::{has_no_name, unescape};
+use crate::rates::Rates;
 use crate::route::Route;
 use crate::secret::Secret;
 use crate::settings::{DisplayName, Settings};
@@ -147,6 +149,15 @@ impl Resource {
             _ => {}
         }
         self
+    }
+
+    /// [`Resource::name`], as tables and indexes hold it.
+    pub(crate) fn key(&self) -> Name {
+        match self {
+            Resource::Number(number) => number.e164.clone(),
+            Resource::Trunk(trunk) => trunk.name.clone(),
+            other => Name::new(other.name()).unwrap_or_else(|_| Name::least()),
+        }
     }
 
     /// Its name; that of its kind, where there is only one.
@@ -488,14 +499,14 @@ pub struct Tariff {
     /// First and further increments, in seconds.
     pub increments: [u32; 2],
     /// Rates; the longest prefix wins.
-    pub rates: Vec<Rate>,
+    pub rates: Rates,
 }
 
 /// One rate of a tariff.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rate {
     /// Numbers that it is for.
-    pub prefix: String,
+    pub prefix: SmolStr,
     /// Per minute.
     pub per_minute: Money,
     /// Per answered call.

@@ -1,43 +1,49 @@
 //! All resources of the cluster, as one snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::index::{Hosts, Index};
+use crate::carriers::Carriers;
+use crate::index::{Hosts, Index, Parties};
 use crate::name::Name;
 use crate::party::{Scope, Side};
 use crate::reject::Reject;
 use crate::resource::{
-    Cnam, Emergency, Flow, Gateway, Kind, Number, Region, Resource, Stir, Tariff, Tenant, Trunk,
+    Cnam, Emergency, Flow, Gateway, Kind, Number, Rate, Region, Resource, Stir, Tariff, Tenant, Trunk,
 };
 use crate::route::Route;
 use crate::sink::Sink;
-use crate::target::Host;
+
 use crate::words::words;
 
-/// Everything that operators have put into the cluster. Cloning copies maps of `Arc`s.
+/// The resources of one kind, by name. Clones share their memory.
+pub type Table<T> = OrdMap<Name, Arc<T>>;
+
+/// Everything that operators have put into the cluster. A clone costs the same however much that is.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(from = "Stored")]
 pub struct Resources {
     /// Rises by one with each change.
     pub version: u64,
     /// Customers.
-    pub tenants: BTreeMap<Name, Arc<Tenant>>,
+    pub tenants: Table<Tenant>,
     /// Their lines.
-    pub trunks: BTreeMap<Name, Arc<Trunk>>,
+    pub trunks: Table<Trunk>,
     /// Carriers.
-    pub gateways: BTreeMap<Name, Arc<Gateway>>,
+    pub gateways: Table<Gateway>,
     /// Numbers, by E.164.
-    pub numbers: BTreeMap<Name, Arc<Number>>,
+    pub numbers: Table<Number>,
     /// Flows.
-    pub flows: BTreeMap<Name, Arc<Flow>>,
+    pub flows: Table<Flow>,
     /// Tariffs.
-    pub tariffs: BTreeMap<Name, Arc<Tariff>>,
+    pub tariffs: Table<Tariff>,
     /// Regions.
-    pub regions: BTreeMap<Name, Arc<Region>>,
+    pub regions: Table<Region>,
     /// Emergency numbers.
     pub emergency: Option<Arc<Emergency>>,
     /// Name look-up.
@@ -46,16 +52,13 @@ pub struct Resources {
     pub stir: Option<Arc<Stir>>,
     /// Where call detail records go. Stored apart from the others, which are older.
     #[serde(skip)]
-    pub sinks: BTreeMap<Name, Arc<Sink>>,
+    pub sinks: Table<Sink>,
     /// Which gateways some numbers leave through. Stored apart, too.
     #[serde(skip)]
-    pub routes: BTreeMap<Name, Arc<Route>>,
+    pub routes: Table<Route>,
     /// Look-up tables made from all of the above; never stored.
     #[serde(skip)]
-    pub(crate) index: Arc<Index>,
-    /// What DNS says of host names; this node's view, never stored.
-    #[serde(skip)]
-    hosts: Arc<Hosts>,
+    pub(crate) index: Index,
 }
 
 /// The stored fields of [`Resources`], in the same order.
@@ -76,24 +79,25 @@ struct Stored {
 
 impl From<Stored> for Resources {
     fn from(stored: Stored) -> Resources {
-        let mut resources = Resources {
-            version: stored.version,
-            tenants: stored.tenants,
-            trunks: stored.trunks,
-            gateways: stored.gateways,
-            numbers: stored.numbers,
-            flows: stored.flows,
-            tariffs: stored.tariffs,
-            regions: stored.regions,
-            emergency: stored.emergency,
-            cnam: stored.cnam,
-            stir: stored.stir,
-            sinks: BTreeMap::new(),
-            routes: BTreeMap::new(),
-            index: Arc::default(),
-            hosts: Arc::default(),
-        };
-        resources.reindex();
+        fn all<T: Clone>(table: BTreeMap<Name, Arc<T>>) -> impl Iterator<Item = T> {
+            table.into_values().map(Arc::unwrap_or_clone)
+        }
+        let mut resources = Resources { version: stored.version, ..Resources::default() };
+        let all = all(stored.regions)
+            .map(Resource::Region)
+            .chain(all(stored.tenants).map(Resource::Tenant))
+            .chain(all(stored.tariffs).map(Resource::Tariff))
+            .chain(all(stored.gateways).map(|it| Resource::Gateway(Box::new(it))))
+            .chain(all(stored.trunks).map(|it| Resource::Trunk(Box::new(it))))
+            .chain(all(stored.numbers).map(Resource::Number))
+            .chain(all(stored.flows).map(Resource::Flow))
+            .chain(stored.emergency.map(Arc::unwrap_or_clone).map(Resource::Emergency))
+            .chain(stored.cnam.map(Arc::unwrap_or_clone).map(Resource::Cnam))
+            .chain(stored.stir.map(Arc::unwrap_or_clone).map(Resource::Stir));
+        for resource in all {
+            resources.insert(resource);
+        }
+        resources.settle();
         resources
     }
 }
@@ -209,6 +213,38 @@ pub enum ApplyError {
         /// The other.
         second: Name,
     },
+    /// The cluster would be above one of its limits.
+    #[error("this would make {count} {what}, and a cluster holds at most {limit}: delete some first")]
+    TooMany {
+        /// Trunks, numbers or rates.
+        what: String,
+        /// How many there would be.
+        count: usize,
+        /// How many there may be.
+        limit: usize,
+    },
+    /// One resource is above the limit.
+    #[error("{kind} {name} is too large: it takes {bytes} bytes, and one resource may take {limit}")]
+    TooLarge {
+        /// The resource's kind.
+        kind: Kind,
+        /// Its name.
+        name: String,
+        /// Its encoded size.
+        bytes: usize,
+        /// The most that is taken.
+        limit: usize,
+    },
+    /// The change needs several commands, while a node of the cluster runs a program that takes only one.
+    #[error(
+        "the change is too large while a node runs an older program: it takes {bytes} bytes of at most {limit}; upgrade all nodes first, or apply it in parts"
+    )]
+    TooLargeForOlder {
+        /// Its encoded size.
+        bytes: usize,
+        /// The most that is taken.
+        limit: usize,
+    },
     /// A key that older programs can't read, while a node of the cluster runs one.
     #[error("{kind} {name} has {key}, which not every node knows yet: upgrade all of them first")]
     TooNew {
@@ -246,9 +282,13 @@ pub enum DeleteError {
 }
 
 fn list(mentions: &[Mention]) -> String {
-    let all: Vec<String> = mentions.iter().map(|m| format!("{} {}", m.kind, m.name)).collect();
-    all.join(", ")
+    let all: Vec<String> =
+        mentions.iter().take(MENTIONS_MAX).map(|m| format!("{} {}", m.kind, m.name)).collect();
+    all.join(", ") + if mentions.len() > MENTIONS_MAX { " and others" } else { "" }
 }
+
+/// A refusal lists so many of the resources that name one.
+const MENTIONS_MAX: usize = 20;
 
 impl Resources {
     /// Puts a set of resources in place, all or nothing. Each replaces the one of its name whole.
@@ -261,10 +301,10 @@ impl Resources {
             let change = next.insert(resource);
             applied.push(Applied { kind, name, change });
         }
-        next.check_references()?;
+        next.check()?;
         if applied.iter().any(|one| one.change != Change::Unchanged) {
             next.version += 1;
-            next.reindex();
+            next.settle();
             *self = next;
         }
         Ok(applied)
@@ -278,23 +318,21 @@ impl Resources {
 
     /// Removes a resource, unless others name it.
     pub fn delete(&mut self, kind: Kind, name: &str) -> Result<(), DeleteError> {
-        if self.get(kind, name).is_none() {
-            return Err(DeleteError::Unknown { kind, name: name.to_owned() });
-        }
-        let by = self.mentions(kind, name);
-        if !by.is_empty() {
-            return Err(DeleteError::Named { kind, name: name.to_owned(), by });
-        }
-        self.remove(kind, name);
+        self.remove_unless_named(kind, name)?;
         self.version += 1;
-        self.reindex();
+        self.settle();
         Ok(())
     }
 
-    /// Takes the place of all routes: they are stored apart from the other resources.
-    pub fn set_routes(&mut self, routes: impl IntoIterator<Item = Arc<Route>>) {
-        self.routes = routes.into_iter().map(|route| (route.name.clone(), route)).collect();
-        self.reindex();
+    /// What putting a resource in place would do to the one of its name.
+    pub fn change_by(&self, new: &Resource) -> Change {
+        match self.get(new.kind(), new.name()) {
+            None => Change::Created,
+            Some(old) if self.keep_stored_passwords(new.clone()).is_ok_and(|new| new == old) => {
+                Change::Unchanged
+            }
+            Some(_) => Change::Changed,
+        }
     }
 
     /// A copy of one resource.
@@ -317,42 +355,63 @@ impl Resources {
 
     /// Every resource of a kind, by name.
     pub fn all(&self, kind: Kind) -> Vec<Resource> {
-        let names: Vec<Name> = match kind {
-            Kind::Region => self.regions.keys().cloned().collect(),
-            Kind::Tenant => self.tenants.keys().cloned().collect(),
-            Kind::Gateway => self.gateways.keys().cloned().collect(),
-            Kind::Trunk => self.trunks.keys().cloned().collect(),
-            Kind::Number => self.numbers.keys().cloned().collect(),
-            Kind::Flow => self.flows.keys().cloned().collect(),
-            Kind::Tariff => self.tariffs.keys().cloned().collect(),
-            Kind::Sink => self.sinks.keys().cloned().collect(),
-            Kind::Route => self.routes.keys().cloned().collect(),
-            Kind::Emergency | Kind::Cnam | Kind::Stir => return self.get(kind, "").into_iter().collect(),
-        };
-        names.iter().filter_map(|name| self.get(kind, name)).collect()
+        self.page(kind, "", usize::MAX)
+    }
+
+    /// The resources of a kind that follow a name, copied as they are asked for.
+    pub fn each(self: Arc<Self>, kind: Kind, after: &str) -> impl Iterator<Item = Resource> + Send + use<> {
+        let mut after = after.to_owned();
+        let pages = std::iter::from_fn(move || {
+            let page = self.page(kind, &after, PAGE);
+            page.last()?.name().clone_into(&mut after);
+            Some(page)
+        });
+        pages.flatten()
+    }
+
+    /// How many resources of a kind there are.
+    pub fn count(&self, kind: Kind) -> usize {
+        match kind {
+            Kind::Region => self.regions.len(),
+            Kind::Tenant => self.tenants.len(),
+            Kind::Gateway => self.gateways.len(),
+            Kind::Trunk => self.trunks.len(),
+            Kind::Number => self.numbers.len(),
+            Kind::Flow => self.flows.len(),
+            Kind::Tariff => self.tariffs.len(),
+            Kind::Sink => self.sinks.len(),
+            Kind::Route => self.routes.len(),
+            Kind::Emergency | Kind::Cnam | Kind::Stir => usize::from(self.contains(kind, "")),
+        }
+    }
+
+    /// The numbers of a trunk, in order.
+    pub fn numbers_of(&self, trunk: &str) -> impl Iterator<Item = &Arc<Number>> {
+        self.index.links.numbers_of(trunk).into_iter().flatten().filter_map(|name| self.numbers.get(name))
+    }
+
+    /// How many those are.
+    pub fn count_numbers_of(&self, trunk: &str) -> usize {
+        self.index.links.numbers_of(trunk).map_or(0, |numbers| numbers.len())
+    }
+
+    /// Whether any trunk or gateway has `trace = "disk"`.
+    pub fn is_any_traced(&self) -> bool {
+        self.index.is_any_traced()
     }
 
     /// The same resources, seen with these addresses of host names: a node's own view, for [`Resources::identify`]
     /// and [`Resources::admits`]. Plans never depend on it.
     pub fn with_hosts(&self, hosts: Hosts) -> Resources {
         let mut seen = self.clone();
-        seen.hosts = Arc::new(hosts);
-        seen.reindex();
+        seen.index.sources.set_hosts(hosts);
         seen
     }
 
     /// The host names whose addresses [`Resources::with_hosts`] wants: those that are admitted, and those of gateways'
     /// targets.
     pub fn host_names(&self) -> BTreeSet<String> {
-        let trunks = self.trunks.values().map(|it| &it.settings);
-        let admitted = trunks.chain(self.gateways.values().map(|it| &it.settings));
-        let admitted = admitted.flat_map(|it| &it.access.hosts).filter_map(|host| Host::parse(host));
-        let targets = self.gateways.values().flat_map(|it| &it.targets).map(|target| target.host.clone());
-        let name = |host| match host {
-            Host::Name(name) => Some(name),
-            Host::Ip(_) => None,
-        };
-        admitted.chain(targets).filter_map(name).collect()
+        self.index.sources.host_names()
     }
 
     /// The refusal of a call that finds this limit reached, with what its owner wants said.
@@ -397,20 +456,96 @@ impl Resources {
             && self.routes == other.routes
     }
 
-    fn insert(&mut self, resource: Resource) -> Change {
+    fn page(&self, kind: Kind, after: &str, limit: usize) -> Vec<Resource> {
+        fn page<T: Clone>(
+            table: &Table<T>,
+            after: &str,
+            limit: usize,
+            of: fn(T) -> Resource,
+        ) -> Vec<Resource> {
+            let rest = table.range::<_, str>((Bound::Excluded(after), Bound::Unbounded));
+            rest.take(limit).map(|(_, it)| of(T::clone(it))).collect()
+        }
+        match kind {
+            Kind::Region => page(&self.regions, after, limit, Resource::Region),
+            Kind::Tenant => page(&self.tenants, after, limit, Resource::Tenant),
+            Kind::Gateway => page(&self.gateways, after, limit, |it| Resource::Gateway(Box::new(it))),
+            Kind::Trunk => page(&self.trunks, after, limit, |it| Resource::Trunk(Box::new(it))),
+            Kind::Number => page(&self.numbers, after, limit, Resource::Number),
+            Kind::Flow => page(&self.flows, after, limit, Resource::Flow),
+            Kind::Tariff => page(&self.tariffs, after, limit, Resource::Tariff),
+            Kind::Sink => page(&self.sinks, after, limit, |it| Resource::Sink(Box::new(it))),
+            Kind::Route => page(&self.routes, after, limit, Resource::Route),
+            Kind::Emergency | Kind::Cnam | Kind::Stir => {
+                self.get(kind, "").into_iter().filter(|it| it.name() > after).collect()
+            }
+        }
+    }
+
+    /// Puts a resource into its table and the indexes. Its references are left to [`Resources::check`].
+    pub(crate) fn insert(&mut self, mut resource: Resource) -> Change {
+        let old = self.get(resource.kind(), resource.name());
+        match &old {
+            Some(old) if *old == resource => return Change::Unchanged,
+            Some(old) => self.index.remove(old, Parties { trunks: &self.trunks, gateways: &self.gateways }),
+            None => {}
+        }
+        // The numbers of a trunk share one copy of its name.
+        if let Resource::Number(number) = &mut resource
+            && let Some(trunk) = self.trunks.get(&number.trunk)
+        {
+            number.trunk = trunk.name.clone();
+        }
+        self.store(resource.clone());
+        self.index.add(&resource, Parties { trunks: &self.trunks, gateways: &self.gateways });
+        for reference in resource.references() {
+            if !self.contains(reference.kind, &reference.name) {
+                self.index.links.expect(reference);
+            }
+        }
+        if old.is_some() { Change::Changed } else { Change::Created }
+    }
+
+    pub(crate) fn add_rates(&mut self, tariff: &Name, rates: Vec<Rate>) {
+        if let Some(tariff) = self.tariffs.get_mut(tariff) {
+            Arc::make_mut(tariff).rates.extend(rates);
+            self.index.outdate_carriers(Kind::Tariff);
+        }
+    }
+
+    pub(crate) fn remove_unless_named(&mut self, kind: Kind, name: &str) -> Result<(), DeleteError> {
+        let old = self.get(kind, name).ok_or_else(|| DeleteError::Unknown { kind, name: name.to_owned() })?;
+        let by: Vec<Mention> = self.mentions(kind, &old.key()).take(MENTIONS_MAX + 1).collect();
+        if !by.is_empty() {
+            return Err(DeleteError::Named { kind, name: name.to_owned(), by });
+        }
+        self.index.remove(&old, Parties { trunks: &self.trunks, gateways: &self.gateways });
+        self.remove(kind, name);
+        Ok(())
+    }
+
+    /// Ends a change: calls can be routed by the resources again.
+    pub(crate) fn settle(&mut self) {
+        self.index.checked();
+        if self.index.carriers.is_none() {
+            self.index.carriers = Some(Arc::new(Carriers::of(self)));
+        }
+    }
+
+    fn store(&mut self, resource: Resource) {
         match resource {
-            Resource::Region(it) => put_in(&mut self.regions, it.name.clone(), it),
-            Resource::Tenant(it) => put_in(&mut self.tenants, it.name.clone(), it),
-            Resource::Gateway(it) => put_in(&mut self.gateways, it.name.clone(), *it),
-            Resource::Trunk(it) => put_in(&mut self.trunks, it.name.clone(), *it),
-            Resource::Number(it) => put_in(&mut self.numbers, it.e164.clone(), it),
-            Resource::Flow(it) => put_in(&mut self.flows, it.name.clone(), it),
-            Resource::Tariff(it) => put_in(&mut self.tariffs, it.name.clone(), it),
-            Resource::Emergency(it) => put_one(&mut self.emergency, it),
-            Resource::Cnam(it) => put_one(&mut self.cnam, it),
-            Resource::Stir(it) => put_one(&mut self.stir, it),
-            Resource::Sink(it) => put_in(&mut self.sinks, it.name.clone(), *it),
-            Resource::Route(it) => put_in(&mut self.routes, it.name.clone(), it),
+            Resource::Region(it) => drop(self.regions.insert(it.name.clone(), Arc::new(it))),
+            Resource::Tenant(it) => drop(self.tenants.insert(it.name.clone(), Arc::new(it))),
+            Resource::Gateway(it) => drop(self.gateways.insert(it.name.clone(), Arc::from(it))),
+            Resource::Trunk(it) => drop(self.trunks.insert(it.name.clone(), Arc::from(it))),
+            Resource::Number(it) => drop(self.numbers.insert(it.e164.clone(), Arc::new(it))),
+            Resource::Flow(it) => drop(self.flows.insert(it.name.clone(), Arc::new(it))),
+            Resource::Tariff(it) => drop(self.tariffs.insert(it.name.clone(), Arc::new(it))),
+            Resource::Emergency(it) => self.emergency = Some(Arc::new(it)),
+            Resource::Cnam(it) => self.cnam = Some(Arc::new(it)),
+            Resource::Stir(it) => self.stir = Some(Arc::new(it)),
+            Resource::Sink(it) => drop(self.sinks.insert(it.name.clone(), Arc::from(it))),
+            Resource::Route(it) => drop(self.routes.insert(it.name.clone(), Arc::new(it))),
         }
     }
 
@@ -430,32 +565,7 @@ impl Resources {
             Kind::Route => drop(self.routes.remove(name)),
         }
     }
-
-    fn reindex(&mut self) {
-        self.index = Arc::new(Index::build(self, &self.hosts));
-    }
 }
 
-fn put_in<T: PartialEq>(map: &mut BTreeMap<Name, Arc<T>>, name: Name, value: T) -> Change {
-    match map.get(&name) {
-        Some(old) if **old == value => Change::Unchanged,
-        Some(_) => {
-            map.insert(name, Arc::new(value));
-            Change::Changed
-        }
-        None => {
-            map.insert(name, Arc::new(value));
-            Change::Created
-        }
-    }
-}
-
-fn put_one<T: PartialEq>(place: &mut Option<Arc<T>>, value: T) -> Change {
-    let change = match place {
-        Some(old) if **old == value => return Change::Unchanged,
-        Some(_) => Change::Changed,
-        None => Change::Created,
-    };
-    *place = Some(Arc::new(value));
-    change
-}
+/// [`Resources::each`] copies so many at a time.
+const PAGE: usize = 256;

@@ -199,7 +199,7 @@ impl Resources {
 
     /// Who carries a number for a tenant, in the order in which they are tried. The same draw gives the same order.
     pub fn carriers<'a>(&'a self, tenant: Option<&Name>, called: &'a str, draw: u64) -> Vec<Carried<'a>> {
-        self.index.carriers.carry(tenant, called, &mut Draws(draw))
+        self.index.carriers.as_ref().map(|it| it.carry(tenant, called, &mut Draws(draw))).unwrap_or_default()
     }
 
     /// Whether a call to this user, or service URN, is an emergency call, however it is written.

@@ -45,6 +45,7 @@ mod t50_machine;
 mod t50_mistakes;
 mod t50_older_data;
 mod t50_sinks;
+mod t50_tables;
 mod t60_accounts;
 mod t60_balance;
 mod t60_carrier;

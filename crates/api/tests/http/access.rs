@@ -362,7 +362,10 @@ async fn apply_warns_of_what_only_the_cluster_shows() {
 
 #[tokio::test]
 async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
-    let bench = Bench::shared().await;
+    // Without records in its files, whose numbers would be taken.
+    let bench = Bench::with(Some("secret"), 100_000, recorded(0)).await;
+    bench.agreed().await;
+    assert_eq!(bench.ask("POST", "/v1/apply", "application/toml", FILE).await.status, 200);
     let bind = async |at| tokio::net::UdpSocket::bind((at, 0)).await.expect("loopback");
     let (carrier, pbx) = (bind("127.0.0.4").await, bind("127.0.0.5").await);
     let (from, to) = (carrier.local_addr().expect("bound"), pbx.local_addr().expect("bound"));
@@ -394,7 +397,10 @@ async fn a_tenant_sees_no_withheld_number_and_nothing_of_the_carrier() {
         .filter(|it| ["Via", "From", "To", "Call-ID", "CSeq"].iter().any(|name| it.starts_with(name)));
     let busy = format!("SIP/2.0 486 Busy\r\n{}Content-Length: 0\r\n\r\n", fields.collect::<String>());
     pbx.send_to(busy.as_bytes(), bench.sip).await.expect("sent");
-    while bench.get(&format!("/v1/cdrs/{id}")).await.status != 200 {
+    for _ in 0..500 {
+        if bench.get(&format!("/v1/cdrs/{id}")).await.status == 200 {
+            break;
+        }
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
     for path in [format!("/v1/cdrs/{id}"), format!("/v1/cdrs?id={id}"), format!("/v1/trace/{id}")] {

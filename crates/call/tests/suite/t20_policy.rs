@@ -70,7 +70,8 @@ fn fr16_p_charge_info_says_who_pays_and_leaves_the_caller_id_as_it_is() {
             prefix: "+".into(),
             per_minute: trunk::Money(10_000),
             setup: trunk::Money(0),
-        }],
+        }]
+        .into(),
     };
     let billed = |charged: &str| {
         let lines = format!("P-Asserted-Identity: <sip:+18335550100@192.0.2.1>\r\n{charged}");

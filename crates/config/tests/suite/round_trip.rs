@@ -305,13 +305,14 @@ fn a_key_that_the_first_release_does_not_know_is_sent_only_where_it_says_somethi
     }
     assert!(sent("[trunk.timers]\nrefresh = \"reinvite\"\n").contains("\"refresh\":\"reinvite\""));
 
-    // Without anything beyond its name, what the first release prints of a tenant and a gateway at their tops.
+    // Without anything beyond its name, no key of a tenant or gateway that the first release lacks.
     let keys = |kind: &str, more: &str| {
         let set = read(&format!("[[{kind}]]\nname = \"x\"\n{more}"), Notation::Toml).expect("a right file");
-        let resource = &resources_to_wire_json(&set)[kind][0];
+        let file: serde_json::Value = serde_json::from_str(&resources_to_wire_json(&set)).expect("JSON");
+        let resource = &file[kind][0];
         resource.as_object().expect("a table").keys().cloned().collect::<Vec<_>>()
     };
-    assert_eq!(keys("tenant", ""), ["name", "account_sid", "domain"]);
+    assert_eq!(keys("tenant", ""), ["name"]);
     let gateway = "targets = [\"sip:192.0.2.1\"]\nnetworks = [\"192.0.2.1/32\"]\n";
     assert!(!keys("gateway", gateway).contains(&"tenant".to_owned()));
     assert!(keys("gateway", &format!("tenant = \"y\"\n{gateway}")).contains(&"tenant".to_owned()));

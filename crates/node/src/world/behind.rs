@@ -10,6 +10,18 @@ pub fn step_behind_calls() {
     }
 }
 
+/// Frees a large value on a thread of its own, once the threads that carry calls have dropped their copies.
+pub(crate) fn free_behind_calls<T: Send + 'static>(value: T) {
+    let free = move || {
+        step_behind_calls();
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        drop(value);
+    };
+    if let Err(error) = std::thread::Builder::new().name("banyan-free".to_owned()).spawn(free) {
+        tracing::debug!(%error, "old resources are freed on the thread that carries calls");
+    }
+}
+
 /// A third of the processor is left to it where calls want all. With less, what it holds when it is interrupted would be held
 /// for long.
 #[cfg(target_os = "linux")]

@@ -17,6 +17,7 @@ use env::{Addresses, Clock, Disk, Entropy, Frames, Network, Relay, Spawn};
 
 use crate::{Documents, Resolve, SystemClock};
 
+pub(crate) use behind::free_behind_calls;
 pub use behind::step_behind_calls;
 pub use network::SystemNetwork;
 pub(crate) use network::bind_early;

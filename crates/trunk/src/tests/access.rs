@@ -422,7 +422,7 @@ fn a_thousand_trunks_that_only_a_user_name_tells_apart_are_one_candidate() {
         };
         let resources = (0..1_000).map(customer).fold(Set::new(), Set::trunk).build();
         let source = CALL.source.parse::<std::net::SocketAddr>().unwrap();
-        assert_eq!(resources.index.candidates(source.ip(), Transport::Udp, 5060).len(), 1);
+        assert_eq!(resources.index.sources.candidates(source.ip(), Transport::Udp, 5060).len(), 1);
         assert_eq!(who(&resources, &Call { username: Some("user700"), ..CALL }), "claimed t0700 1 0");
         let last = Call { username: Some("user999"), ..CALL };
         assert_eq!(who(&resources, &last), "challenge t0000");

@@ -10,7 +10,7 @@ use crate::route::{Route, RouteOrder};
 
 fn tariff(text: &str, currency: &str, rates: &[(&str, &str)]) -> Resource {
     let rate = |&(prefix, per_minute): &(&str, &str)| Rate {
-        prefix: prefix.to_owned(),
+        prefix: (*prefix).into(),
         per_minute: Money::parse(per_minute).expect("an amount"),
         setup: Money::default(),
     };
@@ -75,7 +75,8 @@ fn the_cheapest_carrier_is_tried_first_and_the_next_when_it_fails() {
 fn prices_are_those_of_a_whole_call() {
     let mut setup = tariff("setup", "EUR", &[("+31", "0.01")]);
     let Resource::Tariff(it) = &mut setup else { panic!("a tariff") };
-    it.rates[0].setup = Money::parse("0.05").unwrap();
+    it.rates =
+        it.rates.iter().map(|rate| Rate { setup: Money::parse("0.05").unwrap(), ..rate.clone() }).collect();
     let tariffs = vec![setup, tariff("plain", "EUR", &[("+31", "0.02")])];
     let gateways = vec![priced("a", 1, Some("setup")), priced("b", 2, Some("plain"))];
     assert_eq!(order(&with(gateways, tariffs).unwrap(), None, "+31201234567"), ["b", "a"]);

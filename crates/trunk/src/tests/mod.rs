@@ -3,6 +3,7 @@
 mod access;
 mod carriers;
 mod identity;
+mod index;
 mod numbers;
 mod resources;
 mod routing;

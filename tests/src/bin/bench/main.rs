@@ -15,6 +15,7 @@ mod scale;
 mod signalling;
 mod subject;
 mod system;
+mod tables;
 
 use std::io;
 use std::process::ExitCode;
@@ -69,6 +70,7 @@ fn main() -> ExitCode {
         }
         ["records", rest @ ..] => records::Options::parse(rest).and_then(|options| records::run(&options)),
         ["scale", rest @ ..] => scale::Options::parse(rest).and_then(|options| scale::run(&options)),
+        ["tables", rest @ ..] => tables::run(rest),
         ["cluster", rest @ ..] => signalling::Settings::cluster(rest).and_then(|s| signalling::run(&s)),
         ["signalling", rest @ ..] | rest => {
             signalling::Settings::parse(rest).and_then(|s| signalling::run(&s))
@@ -89,6 +91,7 @@ const USAGE: &str = "usage: cargo xtask bench                measures everything
        cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--only cluster|kamailio]
        cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
                                [--held 100000] [--shard-size 3] [--beside PROGRAM]
+       cargo xtask bench tables [--divisors 10,1]
        cargo xtask bench rtp [--srtp] [--calls 200,500] [--rounds 3] [--seconds 5]
        cargo xtask bench records [--count 1000000] [--readers 100] [--rate 200] [--seconds 10]
 example: cargo xtask bench signalling --parts cost --rounds 5";

@@ -1,0 +1,176 @@
+//! Sends a change of the resources to the log: in one command if it is small, else chunk by chunk through the stage.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use trunk::{Applied, ApplyError, Change, Resource, Row};
+
+use super::Cluster;
+use crate::access::Edit;
+use crate::codec;
+use crate::command::{Command, Outcome, Refused};
+use crate::proposer::Urgency;
+use crate::state::{Activation, Item, Restore, StageOrder, State};
+
+/// What became of resources; `None` if this process was fenced off meanwhile.
+pub(crate) type Put = Option<Result<Result<Vec<Applied>, ApplyError>, Refused>>;
+
+/// One change on its way. Dropped before its end, it abandons what it has staged.
+pub(crate) struct Loader<'a> {
+    cluster: &'a Cluster,
+    open: Option<u64>,
+}
+
+impl<'a> Loader<'a> {
+    pub(crate) fn new(cluster: &'a Cluster) -> Loader<'a> {
+        Loader { cluster, open: None }
+    }
+
+    /// Puts resources in place, all or nothing; with `seen`, only if they are still at that version.
+    pub(crate) async fn put(mut self, set: Vec<Resource>, seen: Option<u64>) -> Put {
+        let bytes = codec::size(&set);
+        // A cluster that was just founded agrees on its version a moment later.
+        while bytes > CHUNK_BYTES
+            && self.cluster.read(|it| !it.has_stages() && it.version_to_raise().is_some())
+        {
+            self.pause().await;
+        }
+        if let Err(error) = check(self.cluster, &set) {
+            return Some(Ok(Err(error)));
+        }
+        if bytes > CHUNK_BYTES && self.cluster.read(State::has_stages) {
+            return self.put_staged(&set, seen).await;
+        }
+        if bytes > UNSTAGED_BYTES_MAX {
+            return Some(Ok(Err(ApplyError::TooLargeForOlder { bytes, limit: UNSTAGED_BYTES_MAX })));
+        }
+        let command = match seen.filter(|_| self.cluster.read(State::has_tokens)) {
+            Some(seen) => Command::Edit(Box::new(Edit::Put(seen, set))),
+            None => Command::PutResources(set),
+        };
+        put(self.cluster.proposer().ask(command).await?, Vec::new())
+    }
+
+    /// Puts a backup into an empty cluster, all or nothing.
+    pub(crate) async fn restore(mut self, backup: Restore) -> Option<Result<(), Refused>> {
+        if !self.cluster.read(State::is_empty) {
+            return Some(Err(Refused::NotEmpty));
+        }
+        let id = self.begin().await?;
+        match self.send(id, backup.into_items(), Activation::IfEmpty).await? {
+            Outcome::Done => Some(Ok(())),
+            Outcome::Refused(why) => Some(Err(why)),
+            // The backup's resources agreed with each other, so others have been added.
+            _ => Some(Err(Refused::NotEmpty)),
+        }
+    }
+
+    async fn put_staged(&mut self, set: &[Resource], seen: Option<u64>) -> Put {
+        let id = self.begin().await?;
+        // This node has applied `Begin`, so it knows every change before it.
+        let resources = self.cluster.read(|state| state.resources().clone());
+        let applied = set.iter().map(|it| Applied {
+            kind: it.kind(),
+            name: it.name().to_owned(),
+            change: resources.change_by(it),
+        });
+        let applied: Vec<Applied> = applied.collect();
+        let changed = set.iter().zip(&applied).filter(|(_, it)| it.change != Change::Unchanged);
+        let changed: Vec<&Resource> = changed.map(|(resource, _)| resource).collect();
+        if seen.is_some_and(|seen| seen != resources.version) {
+            return Some(Err(Refused::Stale));
+        }
+        if changed.is_empty() {
+            return Some(Ok(Ok(applied)));
+        }
+        let items = changed.into_iter().cloned().flat_map(Row::of).map(Item::Row);
+        let items: Box<dyn Iterator<Item = Item> + Send> = Box::new(items);
+        put(self.send(id, items, seen.map_or(Activation::Always, Activation::At)).await?, applied)
+    }
+
+    /// Opens the stage, as soon as it is free.
+    async fn begin(&mut self) -> Option<u64> {
+        let id = self.cluster.shared.stages.fetch_add(1, Ordering::Relaxed);
+        self.open = Some(id);
+        while self.ask(StageOrder::Begin(id)).await? != Outcome::Done {
+            self.pause().await;
+            while self.cluster.read(|state| state.stage_progress().is_some()) {
+                self.pause().await;
+            }
+        }
+        Some(id)
+    }
+
+    /// Each chunk waits for the one before it, so that commands of calls go in between.
+    async fn send(
+        &mut self,
+        id: u64,
+        mut items: impl Iterator<Item = Item>,
+        condition: Activation,
+    ) -> Option<Outcome> {
+        loop {
+            let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+            while chunk.len() < CHUNK_BYTES
+                && let Some(item) = items.next()
+            {
+                codec::append(&item, &mut chunk);
+            }
+            let is_last = chunk.is_empty();
+            let order =
+                if is_last { StageOrder::Activate(id, condition) } else { StageOrder::Chunk(id, chunk) };
+            let outcome = self.ask(order).await?;
+            if is_last || outcome != Outcome::Done {
+                self.open = None;
+                return Some(outcome);
+            }
+        }
+    }
+
+    async fn ask(&self, order: StageOrder) -> Option<Outcome> {
+        self.cluster.proposer().ask(Command::Stage(order)).await
+    }
+
+    async fn pause(&self) {
+        let seams = &self.cluster.shared.seams;
+        seams.spawn.sleep_until(seams.clock.now() + PAUSE).await;
+    }
+}
+
+impl Drop for Loader<'_> {
+    fn drop(&mut self) {
+        if let Some(id) = self.open {
+            self.cluster.proposer().tell(Command::Stage(StageOrder::Abandon(id)), Urgency::Urgent);
+        }
+    }
+}
+
+/// Refuses new resources that some node can't read, or that are above a limit.
+pub(crate) fn check(cluster: &Cluster, set: &[Resource]) -> Result<(), ApplyError> {
+    // The lock on the state is held for a few at a time.
+    set.chunks(1_000).try_for_each(|some| cluster.read(|state| state.can_read(some)))?;
+    for resource in set.iter().filter(|it| !matches!(it, Resource::Tariff(_))) {
+        let bytes = codec::size(resource);
+        if bytes > RESOURCE_BYTES_MAX {
+            let (kind, name) = (resource.kind(), resource.name().to_owned());
+            return Err(ApplyError::TooLarge { kind, name, bytes, limit: RESOURCE_BYTES_MAX });
+        }
+    }
+    trunk::check_capacity(&cluster.read(|state| state.resources().clone()), set)
+}
+
+fn put(outcome: Outcome, if_done: Vec<Applied>) -> Put {
+    match outcome {
+        Outcome::Done => Some(Ok(Ok(if_done))),
+        Outcome::Put(result) => Some(Ok(result)),
+        Outcome::Refused(why) => Some(Err(why)),
+        _ => None,
+    }
+}
+
+/// About 100 trunks, 1,000 numbers or 2,500 rates: a few milliseconds of `apply`.
+const CHUNK_BYTES: usize = 32 << 10;
+/// The largest resource other than a tariff, encoded.
+const RESOURCE_BYTES_MAX: usize = 1 << 20;
+/// The largest change while some node knows no stage: with a full batch before it, it fits into one frame.
+const UNSTAGED_BYTES_MAX: usize = 8 << 20;
+const PAUSE: Duration = Duration::from_millis(50);

@@ -1,0 +1,159 @@
+//! Large changes: staged in chunks, invisible until activated, and whole or absent after every fault.
+
+use cluster::{Activation, Command, Outcome, Refused, StageOrder, State};
+use trunk::{Account, ApplyError, Kind, Money, Number, Rate, Resource, Row, Secret, Tariff};
+
+use crate::homes::Crew;
+use crate::support::{name, trunk};
+
+fn crew() -> Crew {
+    let mut crew = Crew::new(2);
+    assert_eq!(crew.say(1, Command::RaiseVersion(cluster::APPLY_VERSION)), Outcome::Done);
+    crew
+}
+
+pub fn number(n: u32, of: &str) -> Resource {
+    let (e164, trunk) = (name(&format!("+3120{n:07}")), name(of));
+    Resource::Number(Number { e164, trunk, delivery: Vec::new(), cnam: None, cnam_lookup: false })
+}
+
+pub fn deck(rates: u32) -> Resource {
+    let rate =
+        |n: u32| Rate { prefix: format!("+1{n:06}").into(), per_minute: Money(n.into()), setup: Money(0) };
+    let rates = (0..rates).map(rate).collect();
+    Resource::Tariff(Tariff { name: name("deck"), currency: "USD".to_owned(), increments: [60, 60], rates })
+}
+
+fn order(crew: &mut Crew, order: StageOrder) -> Outcome {
+    crew.say(1, Command::Stage(order))
+}
+
+/// Opens a stage of node 1 with these resources.
+fn staged(crew: &mut Crew, set: Vec<Resource>) {
+    assert_eq!(order(crew, StageOrder::Begin(7)), Outcome::Done);
+    for row in set.into_iter().flat_map(Row::of) {
+        // An item of the first kind is a row (`Item` in state/stage.rs).
+        let bytes =
+            [vec![0], bincode::serde::encode_to_vec(&row, bincode::config::standard()).unwrap()].concat();
+        assert_eq!(order(crew, StageOrder::Chunk(7, bytes)), Outcome::Done);
+    }
+}
+
+fn activate(crew: &mut Crew) -> Outcome {
+    order(crew, StageOrder::Activate(7, Activation::Always))
+}
+
+fn put(crew: &mut Crew, resource: Resource) {
+    assert!(matches!(crew.say(2, Command::PutResources(vec![resource])), Outcome::Put(Ok(_))));
+}
+
+fn numbers(crew: &Crew) -> usize {
+    crew.state.resources().numbers.len()
+}
+
+const STALE: Outcome = Outcome::Refused(Refused::Stale);
+
+#[test]
+fn rows_count_from_their_activation_on_with_other_changes_made_meanwhile() {
+    let mut crew = crew();
+    // A number may come before its trunk.
+    staged(&mut crew, vec![number(1, "new"), deck(1_200), trunk("new", |_| {})]);
+    put(&mut crew, number(2, "t"));
+    assert_eq!((numbers(&crew), crew.state.resources().tariffs.len()), (1, 0));
+    assert_eq!(activate(&mut crew), Outcome::Done);
+    assert_eq!(numbers(&crew), 2);
+    assert_eq!(crew.state.resources().get(Kind::Tariff, "deck"), Some(deck(1_200)));
+    assert_eq!(crew.state.stage_progress(), None);
+}
+
+#[test]
+fn a_change_of_what_a_stage_changes_or_names_ends_the_stage() {
+    let delete = |kind, name: &str| Command::DeleteResource { kind, name: name.to_owned() };
+    for other in [delete(Kind::Trunk, "u"), Command::PutResources(vec![number(1, "t")])] {
+        let mut crew = crew();
+        put(&mut crew, trunk("u", |_| {}));
+        staged(&mut crew, vec![number(1, "u"), number(2, "u")]);
+        assert!(matches!(crew.say(2, other), Outcome::Deleted(Ok(())) | Outcome::Put(Ok(_))));
+        assert_eq!(activate(&mut crew), STALE);
+        assert_eq!(crew.state.resources().numbers_of("u").count(), 0);
+    }
+}
+
+#[test]
+fn a_stage_that_does_not_fit_changes_nothing() {
+    let mut crew = crew();
+    let before = crew.state.resources().clone();
+    staged(&mut crew, vec![number(1, "t"), number(2, "nobody")]);
+    let Outcome::Put(Err(error)) = activate(&mut crew) else { panic!("it is refused") };
+    assert_eq!(error.to_string(), "number +31200000002 names trunk nobody, which does not exist");
+    let alice = |it: &mut trunk::Trunk| {
+        it.accounts = vec![Account { username: "alice".to_owned(), password: Secret::given("x") }]
+    };
+    staged(&mut crew, vec![trunk("a", alice), trunk("b", alice)]);
+    assert!(matches!(activate(&mut crew), Outcome::Put(Err(ApplyError::SharedUsername { .. }))));
+    staged(&mut crew, vec![number(1, "t")]);
+    assert_eq!(
+        order(&mut crew, StageOrder::Chunk(7, vec![0, 0, 99])),
+        Outcome::Refused(Refused::DamagedChunk)
+    );
+    assert_eq!(activate(&mut crew), STALE);
+    staged(&mut crew, vec![number(1, "t")]);
+    assert_eq!(order(&mut crew, StageOrder::Activate(7, Activation::At(before.version - 1))), STALE);
+    staged(&mut crew, vec![number(1, "t")]);
+    assert_eq!(
+        order(&mut crew, StageOrder::Activate(7, Activation::IfEmpty)),
+        Outcome::Refused(Refused::NotEmpty)
+    );
+    assert_eq!(*crew.state.resources(), before);
+}
+
+#[test]
+fn an_abandoned_stage_expires_and_makes_room() {
+    let mut crew = crew();
+    let begin = |crew: &mut Crew| crew.say(2, Command::Stage(StageOrder::Begin(7)));
+    staged(&mut crew, vec![number(1, "t")]);
+    crew.pass(29_999);
+    assert_eq!(begin(&mut crew), Outcome::Refused(Refused::Busy));
+    crew.pass(1);
+    assert_eq!(begin(&mut crew), Outcome::Done);
+    assert_eq!((activate(&mut crew), numbers(&crew)), (STALE, 0));
+    // That of a node that has restarted goes at once.
+    crew.boot(2, &[]);
+    assert_eq!(order(&mut crew, StageOrder::Begin(8)), Outcome::Done);
+}
+
+#[test]
+fn a_snapshot_holds_an_open_stage_and_has_no_large_chunk() {
+    let mut crew = crew();
+    put(&mut crew, deck(200_000));
+    staged(&mut crew, vec![number(1, "t"), deck(700)]);
+    put(&mut crew, number(2, "t"));
+    let chunks: Vec<Vec<u8>> = crew.state.clone().into_snapshot(Vec::new()).collect();
+    assert!(chunks.len() > 3 && chunks.iter().all(|it| it.len() < (1 << 20) + (16 << 10)));
+    let (_, read) = State::from_snapshot(&chunks.concat()).unwrap();
+    assert_eq!(read.full_digest(), crew.state.full_digest());
+    let mut ends = Vec::new();
+    for state in [crew.state.clone(), read] {
+        let mut crew = crew.clone();
+        crew.state = state;
+        assert_eq!(activate(&mut crew), Outcome::Done);
+        assert_eq!((numbers(&crew), crew.state.resources().get(Kind::Tariff, "deck")), (2, Some(deck(700))));
+        ends.push((crew.state.digest(), crew.state.full_digest()));
+    }
+    assert_eq!(ends[0], ends[1]);
+}
+
+#[test]
+fn a_snapshot_of_80f8b23_with_all_resources_in_one_section_above_64_mib_is_read() {
+    let mut crew = Crew::new(1);
+    assert_eq!(crew.say(1, Command::RaiseVersion(13)), Outcome::Done);
+    let tenant = |n| trunk::Tenant {
+        name: name(&format!("t{n}")),
+        account_sid: Some("x".repeat(8 << 20)),
+        domain: None,
+        credit: None,
+    };
+    crew.say(1, Command::PutResources((0..9).map(tenant).map(Resource::Tenant).collect()));
+    let bytes = crew.state.clone().into_snapshot(Vec::new()).collect::<Vec<_>>().concat();
+    assert_eq!(State::from_snapshot(&bytes).unwrap().1.resources().tenants.len(), 9);
+}

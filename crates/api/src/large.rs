@@ -1,0 +1,46 @@
+//! Large requests: one is worked on at a time, off the thread that serves the others, for as long as it makes progress.
+
+use std::pin::pin;
+
+use node::NodeHandle;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::problem::Problem;
+use crate::resources::DECIDED_MAX;
+
+/// Waits until no other large body is worked on: read, one takes about ten times its size.
+pub(crate) async fn turn(bytes: usize) -> Option<SemaphorePermit<'static>> {
+    static TURN: Semaphore = Semaphore::const_new(1);
+    if bytes < LARGE_BYTES { None } else { TURN.acquire().await.ok() }
+}
+
+/// Does work that may take seconds.
+pub(crate) async fn aside<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Problem> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Problem::internal(error.to_string()))
+}
+
+/// What the cluster decides of a change that it may have to stage, or that waits for the stage.
+pub(crate) async fn decided<T>(node: &NodeHandle, order: impl Future<Output = T>) -> Result<T, Problem> {
+    let progress = || node.cluster().read(|state| state.stage_progress().map(|it| (it, state.time())));
+    let mut order = pin!(order);
+    loop {
+        let before = progress();
+        if let Ok(outcome) = tokio::time::timeout(DECIDED_MAX, &mut order).await {
+            return Ok(outcome);
+        }
+        match (before, progress()) {
+            (None, None) => return Err(crate::resources::undecided()),
+            (before, after) if before == after && !node.cluster().may_speak() => {
+                return Err(Problem::unavailable(
+                    "no majority of the voters can be reached in the middle of a large change; no part of it is applied \
+                     alone: send it again when a majority is back",
+                ));
+            }
+            _ => {}
+        }
+    }
+}
+
+const LARGE_BYTES: usize = 1 << 20;

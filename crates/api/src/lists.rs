@@ -1,0 +1,132 @@
+//! Lists of resources, written as they are read: a list costs the memory of one page.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::{Path, Query, State};
+use axum::http::header;
+use axum::response::{IntoResponse, Json, Response};
+use node::NodeHandle;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use trunk::Resource;
+use utoipa::ToSchema;
+
+use crate::access::Caller;
+use crate::problem::Problem;
+
+/// How resources are asked for.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ResourcesQuery {
+    /// toml: {toml}, as a file to apply again
+    format: Option<String>,
+    /// Those that follow this name: `next` of the page before
+    after: Option<String>,
+    /// At most so many; all if left out
+    limit: Option<usize>,
+    /// Tariffs have `rate_count` in place of `rates`
+    #[serde(default)]
+    summary: bool,
+}
+
+type Parts = Box<dyn Iterator<Item = String> + Send>;
+
+/// GET /v1/{kind}.
+pub(crate) async fn list(
+    State(node): State<NodeHandle>,
+    Extension(caller): Extension<Caller>,
+    Path(kind): Path<String>,
+    Query(view): Query<ResourcesQuery>,
+) -> Result<Response, Problem> {
+    if kind == "profiles" {
+        let items: Vec<Value> =
+            config::profile_names().into_iter().filter_map(config::profile_to_json).collect();
+        return Ok(Json(json!({"items": items, "next": null})).into_response());
+    }
+    let kind = crate::resources::parse(&kind)?;
+    let resources = node.cluster().read(|state| state.resources().clone());
+    let all = Arc::clone(&resources).each(kind, view.after.as_deref().unwrap_or_default());
+    let seen = all.filter(move |resource| caller.sees_resource(resource, &resources));
+    Ok(streamed(listing(seen, view)))
+}
+
+/// One resource, in JSON or as `{"toml": …}`.
+pub(crate) fn one(resource: Resource, is_toml: bool) -> Response {
+    if !is_toml {
+        return streamed(config::json_parts(resource));
+    }
+    let text = config::toml_parts(resource).map(|part| escaped(&part));
+    streamed(text_of("{\"toml\":\"").chain(text).chain(text_of("\"}")))
+}
+
+fn listing(all: impl Iterator<Item = Resource> + Send + 'static, view: ResourcesQuery) -> Parts {
+    let is_toml = view.format.as_deref() == Some("toml");
+    let (begin, between, end) =
+        if is_toml { ("{\"toml\":\"", "\\n", "\"") } else { ("{\"items\":[", ",", "]") };
+    let (mut all, mut left, mut last, mut is_over) = (all, view.limit.unwrap_or(usize::MAX), None, false);
+    let items = std::iter::from_fn(move || -> Option<Parts> {
+        if is_over {
+            return None;
+        }
+        let resource = match all.next() {
+            Some(resource) if left > 0 => resource,
+            more => {
+                is_over = true;
+                let next = json!(last.take().filter(|_| more.is_some()));
+                return Some(Box::new(text_of(&format!("{end},\"next\":{next}}}"))));
+            }
+        };
+        left -= 1;
+        let is_first = last.replace(resource.name().to_owned()).is_none();
+        let parts: Parts = match resource {
+            _ if is_toml => Box::new(config::toml_parts(resource).map(|part| escaped(&part))),
+            Resource::Tariff(tariff) if view.summary => {
+                Box::new(text_of(&config::tariff_summary(tariff).to_string()))
+            }
+            _ => Box::new(config::json_parts(resource)),
+        };
+        Some(Box::new(text_of(if is_first { "" } else { between }).chain(parts)))
+    });
+    Box::new(text_of(begin).chain(items.flatten()))
+}
+
+/// An answer of these parts. A short one is sent with its length.
+fn streamed(mut parts: impl Iterator<Item = String> + Send + 'static) -> Response {
+    let mut pages = std::iter::from_fn(move || {
+        let mut page = String::new();
+        while page.len() < PAGE_BYTES
+            && let Some(part) = parts.next()
+        {
+            page += &part;
+        }
+        (!page.is_empty()).then_some(page)
+    });
+    let first = pages.next().unwrap_or_default();
+    let body = match first.len() < PAGE_BYTES {
+        true => Body::from(first),
+        false => {
+            let pages = std::iter::once(first).chain(pages);
+            Body::from_stream(futures::stream::unfold(pages, |mut pages| async move {
+                // Other requests are served between two pages.
+                tokio::task::yield_now().await;
+                Some((Ok::<_, Infallible>(pages.next()?), pages))
+            }))
+        }
+    };
+    ([(header::CONTENT_TYPE, "application/json")], body).into_response()
+}
+
+fn text_of(text: &str) -> std::iter::Once<String> {
+    std::iter::once(text.to_owned())
+}
+
+/// Text as it stands between the quotes of a JSON string.
+fn escaped(text: &str) -> String {
+    let quoted = json!(text).to_string();
+    quoted.get(1..quoted.len() - 1).unwrap_or_default().to_owned()
+}
+
+const PAGE_BYTES: usize = 64 << 10;

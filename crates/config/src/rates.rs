@@ -1,0 +1,88 @@
+//! Tariffs are printed and compared rate by rate: one may have hundreds of thousands.
+
+use trunk::{Rate, Rates, Resource, Tariff};
+
+use crate::out::{Out, Shown, inline, to_toml};
+use crate::print::{Difference, resource_to_json, resource_to_toml};
+use crate::schema;
+use crate::writer::Writer;
+
+/// The text of [`resource_to_json`], in parts of bounded size.
+pub fn json_parts(mut resource: Resource) -> impl Iterator<Item = String> + Send {
+    let rates = take_rates(&mut resource);
+    let mut head = resource_to_json(&resource).to_string();
+    // The rates are a tariff's last key.
+    let tail = head.split_off(head.len() - if rates.is_empty() { 0 } else { "]}".len() });
+    let rows = rates.pages(PAGE).flatten().enumerate().map(|(at, rate)| {
+        format!("{}{}", if at == 0 { "" } else { "," }, Out::Inline(entries(rate)).to_json())
+    });
+    std::iter::once(head).chain(rows).chain([tail])
+}
+
+/// The text of [`resource_to_toml`], in parts of bounded size.
+pub fn toml_parts(mut resource: Resource) -> impl Iterator<Item = String> + Send {
+    let rows = take_rates(&mut resource).pages(PAGE).flatten().map(|rate| {
+        let mut text = String::new();
+        to_toml("tariff.rates", Shown::Repeated, &entries(rate), &mut text);
+        format!("\n{text}")
+    });
+    std::iter::once(resource_to_toml(&resource)).chain(rows)
+}
+
+/// A tariff as JSON, with the number of its rates in their place.
+pub fn tariff_summary(tariff: Tariff) -> serde_json::Value {
+    let mut resource = Resource::Tariff(tariff);
+    let count = take_rates(&mut resource).len();
+    let mut summary = resource_to_json(&resource);
+    if let Some(keys) = summary.as_object_mut() {
+        keys.shift_remove("rates");
+        keys.insert("rate_count".to_owned(), count.into());
+    }
+    summary
+}
+
+/// Takes the rates out of a tariff; another resource has none.
+pub(crate) fn take_rates(resource: &mut Resource) -> Rates {
+    match resource {
+        Resource::Tariff(tariff) => std::mem::take(&mut tariff.rates),
+        _ => Rates::default(),
+    }
+}
+
+/// The rates that are added or changed, then those that are removed.
+pub(crate) fn diff(old: &Rates, new: &Rates) -> Vec<Difference> {
+    let prefixes = new.iter().filter(|rate| counts(new, rate));
+    let removed = old.iter().filter(|rate| counts(old, rate) && same_prefix(new, rate).is_none());
+    let changed = prefixes.chain(removed).filter_map(|rate| {
+        let (old, new) = (same_prefix(old, rate), same_prefix(new, rate));
+        let key =
+            || format!("rates.{}{}", if rate.is_incoming() { "incoming." } else { "" }, rate.number_prefix());
+        (old != new).then(|| Difference { key: key(), old: old.map(prices), new: new.map(prices) })
+    });
+    changed.collect()
+}
+
+fn same_prefix<'a>(rates: &'a Rates, rate: &Rate) -> Option<&'a Rate> {
+    rates.get(rate.number_prefix(), rate.is_incoming())
+}
+
+/// Of two rates with one prefix, the later one counts.
+fn counts(rates: &Rates, rate: &Rate) -> bool {
+    same_prefix(rates, rate).is_some_and(|it| std::ptr::eq(it, rate))
+}
+
+fn prices(rate: &Rate) -> String {
+    let mut entries = entries(rate.clone());
+    entries.retain(|(key, _)| key != "prefix" && key != "incoming");
+    let mut text = String::new();
+    inline(&Out::Inline(entries), &mut text);
+    text
+}
+
+fn entries(mut rate: Rate) -> Vec<(String, Out)> {
+    let mut writer = Writer::new(false);
+    schema::rate(&mut rate, &mut writer);
+    writer.finish()
+}
+
+const PAGE: usize = 256;

@@ -1,0 +1,80 @@
+//! Changes that are too large for one step: rows go into a draft one by one, and the draft is checked when it is whole.
+
+use serde::{Deserialize, Serialize};
+
+use crate::name::Name;
+use crate::rates::Rates;
+use crate::resource::{Kind, Rate, Resource};
+use crate::resources::{ApplyError, DeleteError, Resources};
+
+/// A part of a change, of bounded size.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Row {
+    /// A resource. A tariff's rates follow it.
+    Resource(Resource),
+    /// More rates of a tariff.
+    Rates(Name, Vec<Rate>),
+}
+
+impl Row {
+    /// The rows of a resource.
+    pub fn of(mut resource: Resource) -> impl Iterator<Item = Row> + Send {
+        let rates = match &mut resource {
+            Resource::Tariff(tariff) => {
+                Some((tariff.name.clone(), std::mem::take::<Rates>(&mut tariff.rates)))
+            }
+            _ => None,
+        };
+        let pages = rates.into_iter().flat_map(|(name, rates)| {
+            rates.pages(RATES_IN_A_ROW).map(move |page| Row::Rates(name.clone(), page))
+        });
+        std::iter::once(Row::Resource(resource)).chain(pages)
+    }
+}
+
+/// Resources whose references may not all be met yet. No call is routed by them.
+#[derive(Debug, Clone, Default)]
+pub struct Draft(Resources);
+
+impl Draft {
+    /// A draft that begins as these resources.
+    pub fn of(resources: &Resources) -> Draft {
+        Draft(resources.clone())
+    }
+
+    /// What it holds so far.
+    pub fn resources(&self) -> &Resources {
+        &self.0
+    }
+
+    /// Adds a row.
+    pub fn put(&mut self, row: Row) -> Result<(), ApplyError> {
+        match row {
+            Row::Resource(resource) => {
+                let resource = self.0.keep_stored_passwords(resource)?;
+                self.0.insert(resource);
+            }
+            Row::Rates(tariff, rates) => self.0.add_rates(&tariff, rates),
+        }
+        Ok(())
+    }
+
+    /// Removes a resource, unless others name it.
+    pub fn delete(&mut self, kind: Kind, name: &str) -> Result<(), DeleteError> {
+        self.0.remove_unless_named(kind, name)
+    }
+
+    /// The resources of the whole draft, if they agree with each other.
+    pub fn finish(&self) -> Result<Resources, ApplyError> {
+        self.0.check()?;
+        Ok(self.clone().into_unchecked())
+    }
+
+    /// The resources of a draft that was read from storage: they were checked when they were new.
+    pub fn into_unchecked(mut self) -> Resources {
+        self.0.settle();
+        self.0
+    }
+}
+
+const RATES_IN_A_ROW: usize = 500;

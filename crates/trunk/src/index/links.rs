@@ -1,0 +1,86 @@
+//! Which resources name a resource.
+
+use imbl::{OrdMap, OrdSet};
+
+use crate::name::Name;
+use crate::references::Reference;
+use crate::resource::{Kind, Resource};
+use crate::resources::Mention;
+
+type Key = (Kind, Name);
+
+/// References, by the resource that they name.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Links {
+    /// The numbers of each trunk. Nearly all references are of this kind.
+    numbers: OrdMap<Name, OrdSet<Name>>,
+    /// All others: what is named, and what names it.
+    others: OrdSet<(Key, Key)>,
+    /// Names that did not exist when they were named, since the last check.
+    unmet: OrdSet<Key>,
+}
+
+impl Links {
+    pub(super) fn add(&mut self, resource: &Resource) {
+        if !self.unmet.is_empty() {
+            self.unmet.remove(&(resource.kind(), resource.key()));
+        }
+        if let Resource::Number(number) = resource {
+            self.numbers.entry(number.trunk.clone()).or_default().insert(number.e164.clone());
+        }
+        self.others.extend(others(resource));
+    }
+
+    pub(super) fn remove(&mut self, resource: &Resource) {
+        if let Resource::Number(number) = resource
+            && let Some(numbers) = self.numbers.get_mut(&number.trunk)
+        {
+            numbers.remove(&number.e164);
+            if numbers.is_empty() {
+                self.numbers.remove(&number.trunk);
+            }
+        }
+        for link in others(resource) {
+            self.others.remove(&link);
+        }
+    }
+
+    /// Notes a reference to a resource that does not exist yet.
+    pub(crate) fn expect(&mut self, reference: Reference) {
+        self.unmet.insert((reference.kind, reference.name));
+    }
+
+    /// A reference to a resource that does not exist.
+    pub(crate) fn dangling(&self) -> Option<(Mention, Kind, &Name)> {
+        self.unmet.iter().find_map(|(kind, name)| Some((self.mentions(*kind, name).next()?, *kind, name)))
+    }
+
+    pub(super) fn checked(&mut self) {
+        self.unmet.clear();
+    }
+
+    /// The resources that name one, other than itself.
+    pub(crate) fn mentions<'a>(&'a self, kind: Kind, name: &'a Name) -> impl Iterator<Item = Mention> + 'a {
+        let from = self.others.range(((kind, name.clone()), (Kind::Region, Name::least()))..);
+        let others = from.take_while(move |((of, it), _)| (*of, it) == (kind, name));
+        let others = others.filter(|(named, by)| named != by).map(|(_, (kind, name))| (*kind, name));
+        let numbers = self.numbers_of(name).filter(|_| kind == Kind::Trunk).into_iter().flatten();
+        let all = others.chain(numbers.map(|number| (Kind::Number, number)));
+        all.map(|(kind, name)| Mention { kind, name: name.to_string() })
+    }
+
+    /// A trunk's own numbers, if it has any.
+    pub(crate) fn numbers_of(&self, trunk: &str) -> Option<&OrdSet<Name>> {
+        self.numbers.get(trunk)
+    }
+}
+
+/// The references of a resource, other than that of a number to its own trunk.
+fn others(resource: &Resource) -> impl Iterator<Item = (Key, Key)> {
+    let own = match resource {
+        Resource::Number(number) => Some((Kind::Trunk, &number.trunk)),
+        _ => None,
+    };
+    let references = resource.references().into_iter().filter(move |it| own != Some((it.kind, &it.name)));
+    references.map(|it| ((it.kind, it.name), (resource.kind(), resource.key())))
+}

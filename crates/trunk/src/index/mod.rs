@@ -1,0 +1,154 @@
+//! Look-up tables that follow from the resources and are never stored. They are updated resource by resource, and clones
+//! share their memory.
+
+mod links;
+mod probes;
+mod sources;
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+
+use crate::carriers::Carriers;
+use crate::name::Name;
+use crate::resource::{Gateway, Kind, Resource, Trunk};
+use crate::resources::{ApplyError, Table};
+use crate::settings::Trace;
+
+pub use sources::Hosts;
+pub(crate) use sources::{Admitted, Candidate, Found};
+
+/// Look-up tables over one version of the resources.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Index {
+    pub(crate) sources: sources::Sources,
+    pub(crate) links: links::Links,
+    pub(crate) probes: probes::Probes,
+    /// Who carries calls to numbers that are not ours. Absent from a change of a gateway, route or tariff until it is made
+    /// again.
+    pub(crate) carriers: Option<Arc<Carriers>>,
+    /// Which account of which trunk has a user name. Only a draft has a name in two trunks.
+    accounts: OrdMap<(String, Name), u8>,
+    /// User names that were given to a second trunk since the last check.
+    contested: OrdSet<String>,
+    /// Tenants by domain, in lower case.
+    domains: OrdSet<(String, Name)>,
+    /// How many trunks and gateways have their messages written to disk.
+    traced: usize,
+}
+
+/// The tables in which an indexed resource stands.
+#[derive(Clone, Copy)]
+pub(crate) struct Parties<'a> {
+    pub(crate) trunks: &'a Table<Trunk>,
+    pub(crate) gateways: &'a Table<Gateway>,
+}
+
+impl Parties<'_> {
+    fn candidate(self, resource: &Resource) -> Option<Candidate> {
+        match resource {
+            Resource::Trunk(it) => self.trunks.get(&it.name).cloned().map(Candidate::Trunk),
+            Resource::Gateway(it) => self.gateways.get(&it.name).cloned().map(Candidate::Gateway),
+            _ => None,
+        }
+    }
+}
+
+impl Index {
+    /// Adds a resource that has been put into its table.
+    pub(crate) fn add(&mut self, resource: &Resource, parties: Parties<'_>) {
+        self.links.add(resource);
+        self.probes.add(resource, parties.trunks);
+        if let Some(candidate) = parties.candidate(resource) {
+            self.traced += usize::from(candidate.settings().headers.kept.trace == Trace::Disk);
+            self.sources.add(&candidate);
+        }
+        match resource {
+            Resource::Trunk(trunk) => {
+                for (account, number) in trunk.accounts.iter().zip(1u8..) {
+                    if self.owners(&account.username).any(|(owner, _)| *owner != trunk.name) {
+                        self.contested.insert(account.username.clone());
+                    }
+                    self.accounts.insert((account.username.clone(), trunk.name.clone()), number);
+                }
+            }
+            Resource::Tenant(tenant) => {
+                self.domains
+                    .extend(tenant.domain.iter().map(|it| (it.to_ascii_lowercase(), tenant.name.clone())));
+            }
+            other => self.outdate_carriers(other.kind()),
+        }
+    }
+
+    /// Removes a resource that is still in its table.
+    pub(crate) fn remove(&mut self, resource: &Resource, parties: Parties<'_>) {
+        self.links.remove(resource);
+        self.probes.remove(resource, parties.trunks);
+        if let Some(candidate) = parties.candidate(resource) {
+            self.traced -= usize::from(candidate.settings().headers.kept.trace == Trace::Disk);
+            self.sources.remove(&candidate);
+        }
+        match resource {
+            Resource::Trunk(trunk) => {
+                for account in &trunk.accounts {
+                    self.accounts.remove(&(account.username.clone(), trunk.name.clone()));
+                }
+            }
+            Resource::Tenant(tenant) => {
+                if let Some(domain) = &tenant.domain {
+                    self.domains.remove(&(domain.to_ascii_lowercase(), tenant.name.clone()));
+                }
+            }
+            other => self.outdate_carriers(other.kind()),
+        }
+    }
+
+    /// A resource of this kind has changed.
+    pub(crate) fn outdate_carriers(&mut self, kind: Kind) {
+        if matches!(kind, Kind::Gateway | Kind::Route | Kind::Tariff) {
+            self.carriers = None;
+        }
+    }
+
+    /// Refuses a user name that two trunks have.
+    pub(crate) fn check_usernames(&self) -> Result<(), ApplyError> {
+        for username in &self.contested {
+            let mut owners = self.owners(username).map(|(owner, _)| owner.clone());
+            if let (Some(first), Some(second)) = (owners.next(), owners.next()) {
+                return Err(ApplyError::SharedUsername { username: username.clone(), first, second });
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets what was still to be checked.
+    pub(crate) fn checked(&mut self) {
+        self.contested.clear();
+        self.links.checked();
+    }
+
+    /// The trunk and account of a user name.
+    pub(crate) fn account(&self, username: &str) -> Option<(&Name, u8)> {
+        self.owners(username).next()
+    }
+
+    /// The tenant whose domain this is; of several, the last by name.
+    pub(crate) fn tenant_of_domain(&self, domain: &str) -> Option<&Name> {
+        if self.domains.is_empty() {
+            return None;
+        }
+        let first = (domain.to_ascii_lowercase(), Name::least());
+        let found = self.domains.range(first..).take_while(|(it, _)| it.eq_ignore_ascii_case(domain));
+        found.last().map(|(_, tenant)| tenant)
+    }
+
+    /// Whether any trunk or gateway has its messages written to disk.
+    pub(crate) fn is_any_traced(&self) -> bool {
+        self.traced > 0
+    }
+
+    fn owners<'a>(&'a self, username: &str) -> impl Iterator<Item = (&'a Name, u8)> {
+        let from = self.accounts.range((username.to_owned(), Name::least())..);
+        from.take_while(move |((it, _), _)| it == username).map(|((_, trunk), number)| (trunk, *number))
+    }
+}

@@ -1,0 +1,127 @@
+//! Which targets are probed with OPTIONS, and by whose `probe` settings.
+
+use std::time::Duration;
+
+use imbl::{OrdMap, OrdSet};
+
+use crate::name::Name;
+use crate::probed::Probed;
+use crate::resource::{Kind, Resource, Trunk};
+use crate::resources::Table;
+use crate::settings::Probe;
+use crate::target::{SipTarget, TargetSpec};
+
+/// The probed targets, and the owners that ask for each.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Probes {
+    probed: OrdMap<SipTarget, Probed>,
+    /// The first claim of a target counts: the shortest interval, then gateways before trunks, then by name.
+    claims: OrdMap<(SipTarget, Duration, Kind, Name), Probe>,
+    /// The gateways that register at a target.
+    registrars: OrdSet<(SipTarget, Name)>,
+    /// How often a trunk and its numbers name each target.
+    named: OrdMap<Name, OrdMap<SipTarget, usize>>,
+    changes: u64,
+}
+
+impl Probes {
+    pub(crate) fn probed(&self) -> &OrdMap<SipTarget, Probed> {
+        &self.probed
+    }
+
+    /// Rises whenever a target, or a trunk's or gateway's settings, may have changed.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes
+    }
+
+    pub(super) fn add(&mut self, resource: &Resource, trunks: &Table<Trunk>) {
+        self.change(resource, trunks, true);
+    }
+
+    pub(super) fn remove(&mut self, resource: &Resource, trunks: &Table<Trunk>) {
+        self.change(resource, trunks, false);
+    }
+
+    fn change(&mut self, resource: &Resource, trunks: &Table<Trunk>, adds: bool) {
+        match resource {
+            Resource::Gateway(gateway) => {
+                for target in gateway.targets.iter().map(SipTarget::peer) {
+                    let key = (target.clone(), gateway.name.clone());
+                    if adds && gateway.register && !gateway.probe.interval.is_zero() {
+                        self.registrars.insert(key);
+                    } else {
+                        self.registrars.remove(&key);
+                    }
+                    self.claim(target, (Kind::Gateway, &gateway.name), &gateway.probe, adds);
+                }
+            }
+            Resource::Trunk(trunk) => {
+                let own = || trunk.delivery.targets.iter().chain(&trunk.delivery.failover).filter_map(peer);
+                for target in own().filter(|_| adds) {
+                    self.count(&trunk.name, &target, true);
+                }
+                for (target, _) in self.named.get(&trunk.name).cloned().unwrap_or_default() {
+                    self.claim(target, (Kind::Trunk, &trunk.name), &trunk.probe, adds);
+                }
+                for target in own().filter(|_| !adds) {
+                    self.count(&trunk.name, &target, false);
+                }
+            }
+            Resource::Number(number) if !number.delivery.is_empty() => {
+                for target in number.delivery.iter().filter_map(peer) {
+                    let is_named = self.count(&number.trunk, &target, adds);
+                    if let Some(trunk) = trunks.get(&number.trunk) {
+                        self.claim(target, (Kind::Trunk, &trunk.name), &trunk.probe, is_named);
+                    }
+                }
+            }
+            _ => return,
+        }
+        self.changes += 1;
+    }
+
+    /// Counts one mention of a target more or less. Gives whether any is left.
+    fn count(&mut self, trunk: &Name, target: &SipTarget, adds: bool) -> bool {
+        let targets = self.named.entry(trunk.clone()).or_default();
+        let count = targets.entry(target.clone()).or_default();
+        *count = if adds { *count + 1 } else { count.saturating_sub(1) };
+        if *count > 0 {
+            return true;
+        }
+        targets.remove(target);
+        if targets.is_empty() {
+            self.named.remove(trunk);
+        }
+        false
+    }
+
+    fn claim(&mut self, target: SipTarget, (kind, owner): (Kind, &Name), probe: &Probe, holds: bool) {
+        if probe.interval.is_zero() {
+            return;
+        }
+        let key = (target.clone(), probe.interval, kind, owner.clone());
+        if holds {
+            self.claims.insert(key, probe.clone());
+        } else {
+            self.claims.remove(&key);
+        }
+        let first = self.claims.range((target.clone(), Duration::ZERO, kind, Name::least())..).next();
+        let Some((_, probe)) = first.filter(|((it, ..), _)| *it == target) else {
+            self.probed.remove(&target);
+            return;
+        };
+        let registrar = self.registrars.range((target.clone(), Name::least())..).next();
+        let registrar = registrar.filter(|(it, _)| *it == target).map(|(_, gateway)| gateway.clone());
+        self.probed.insert(target, Probed { probe: probe.clone(), registrar });
+    }
+}
+
+fn peer(spec: &TargetSpec) -> Option<SipTarget> {
+    match spec {
+        TargetSpec::Sip(target) => Some(target.peer()),
+        TargetSpec::Srv(domain) => Some(SipTarget::of_domain(domain).peer()),
+        TargetSpec::Account(_) | TargetSpec::Flow(_) | TargetSpec::Number(_) | TargetSpec::Trunk { .. } => {
+            None
+        }
+    }
+}

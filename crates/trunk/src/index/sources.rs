@@ -1,0 +1,346 @@
+//! Which trunks and gateways a source address may be.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use ipnet::IpNet;
+use smallvec::SmallVec;
+
+use crate::name::Name;
+use crate::party::Transport;
+use crate::resource::{Gateway, Trunk};
+use crate::settings::{AuthMethod, DigestAlgorithm, Settings};
+use crate::target::Host;
+
+/// Addresses of host names, as DNS last gave them.
+pub type Hosts = BTreeMap<String, Vec<IpAddr>>;
+
+/// Trunks and gateways by the sources that they admit.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Sources {
+    /// The candidates of each place: trunks before gateways, then by name. Of trunks that only a user name tells apart, the
+    /// first stands for all that are alike.
+    listed: OrdMap<Place, Arc<Vec<Candidate>>>,
+    /// How many networks are listed of each family (IPv6: true) and length, the longest first.
+    lengths: BTreeMap<(bool, Reverse<u8>), usize>,
+    /// All trunks that only a user name tells apart.
+    alike: OrdMap<(Place, Arc<Likeness>, Name), Arc<Trunk>>,
+    /// The same by name, with their places.
+    by_username: OrdMap<Name, (Candidate, Arc<[Place]>)>,
+    /// Gateways by the addresses of their targets, with the port; by name.
+    targets: OrdMap<IpAddr, Arc<Vec<(Candidate, u16)>>>,
+    /// Those whose places or targets depend on `hosts`.
+    with_names: OrdMap<(bool, Name), Candidate>,
+    hosts: Arc<Hosts>,
+}
+
+/// A network; absent: any source that authenticates.
+type Place = Option<IpNet>;
+
+/// What decides which requests of a source a trunk admits, refuses and challenges, until it knows the user name.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Likeness {
+    ipv6: bool,
+    transports: Vec<Transport>,
+    ports: Vec<u16>,
+    auth: Vec<AuthMethod>,
+    algorithms: Vec<DigestAlgorithm>,
+    has_accounts: bool,
+}
+
+impl Likeness {
+    fn of(trunk: &Trunk) -> Arc<Likeness> {
+        let access = &trunk.access;
+        Arc::new(Likeness {
+            ipv6: access.ipv6,
+            transports: access.transports.clone(),
+            ports: access.ports.clone(),
+            auth: access.auth.clone(),
+            algorithms: access.digest.algorithms.clone(),
+            has_accounts: !trunk.accounts.is_empty(),
+        })
+    }
+}
+
+/// A trunk or gateway that a source may be.
+#[derive(Debug, Clone)]
+pub(crate) enum Candidate {
+    Trunk(Arc<Trunk>),
+    Gateway(Arc<Gateway>),
+}
+
+impl Candidate {
+    pub(crate) fn settings(&self) -> &Settings {
+        match self {
+            Candidate::Trunk(trunk) => &trunk.settings,
+            Candidate::Gateway(gateway) => &gateway.settings,
+        }
+    }
+
+    /// Whether it is a gateway, and its name.
+    fn key(&self) -> (bool, &Name) {
+        match self {
+            Candidate::Trunk(trunk) => (false, &trunk.name),
+            Candidate::Gateway(gateway) => (true, &gateway.name),
+        }
+    }
+
+    fn gateway(&self) -> Option<&Gateway> {
+        match self {
+            Candidate::Trunk(_) => None,
+            Candidate::Gateway(gateway) => Some(gateway),
+        }
+    }
+
+    fn serves(&self, source: IpAddr, transport: Transport, local_port: u16) -> bool {
+        let access = &self.settings().access;
+        (access.ipv6 || source.is_ipv4())
+            && access.transports.contains(&transport)
+            && (access.ports.is_empty() || access.ports.contains(&local_port))
+    }
+
+    fn has_no_networks(&self) -> bool {
+        let access = &self.settings().access;
+        access.networks.is_empty() && access.hosts.is_empty()
+    }
+
+    /// Its trunk, if only a user name tells it from others.
+    fn by_username(&self) -> Option<&Arc<Trunk>> {
+        let Candidate::Trunk(trunk) = self else { return None };
+        (self.has_no_networks() || trunk.access.auth.iter().all(|it| *it == AuthMethod::Digest))
+            .then_some(trunk)
+    }
+
+    fn host_names(&self) -> impl Iterator<Item = String> {
+        let admitted = self.settings().access.hosts.iter().filter_map(|host| Host::parse(host));
+        let targets = self.gateway().into_iter().flat_map(|it| &it.targets).map(|it| it.host.clone());
+        admitted.chain(targets).filter_map(|host| match host {
+            Host::Name(name) => Some(name),
+            Host::Ip(_) => None,
+        })
+    }
+}
+
+/// Why a candidate is one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Admitted {
+    /// It has no networks: any source may try to authenticate.
+    Open,
+    /// The source is the host of a gateway's target.
+    Target,
+    /// A network of this length holds the source.
+    Network(u8),
+}
+
+/// One candidate and why.
+pub(crate) type Found<'a> = SmallVec<[(&'a Candidate, Admitted); 4]>;
+
+impl Sources {
+    /// The parties that admit this source, the longest network first; trunks before gateways, then by name. Of trunks that only
+    /// a user name tells apart, one stands for all that are alike: see [`Sources::admits_by_username`].
+    pub(crate) fn candidates(&self, source: IpAddr, transport: Transport, local_port: u16) -> Found<'_> {
+        let source = source.to_canonical();
+        let networks = self.networks_of(source).map(|(it, length)| (it, Admitted::Network(length)));
+        // With networks of its own, a gateway is admitted by those alone.
+        let targets = self.targets_at(source).map(|(it, _)| it).filter(|it| it.has_no_networks());
+        let open = self.listed.get(&None).into_iter().flat_map(|all| all.iter());
+        let all = networks
+            .chain(targets.map(|it| (it, Admitted::Target)))
+            .chain(open.map(|it| (it, Admitted::Open)));
+        let (mut found, mut earlier) = (Found::new(), 0);
+        for (candidate, why) in all.filter(|(it, _)| it.serves(source, transport, local_port)) {
+            // One list has no candidate twice, so only those of earlier lists are compared.
+            if found.last().is_some_and(|(_, last)| *last != why) {
+                earlier = found.len();
+            }
+            if !found.iter().take(earlier).any(|(known, _)| known.key() == candidate.key()) {
+                found.push((candidate, why));
+            }
+        }
+        found
+    }
+
+    /// Whether this is a trunk that only a user name tells from others, and it admits the source.
+    pub(crate) fn admits_by_username(
+        &self,
+        trunk: &Name,
+        source: IpAddr,
+        transport: Transport,
+        local_port: u16,
+    ) -> bool {
+        let source = source.to_canonical();
+        self.by_username.get(trunk).is_some_and(|(candidate, places)| {
+            places.iter().any(|place| place.is_none_or(|network| network.contains(&source)))
+                && candidate.serves(source, transport, local_port)
+        })
+    }
+
+    /// Every gateway that names this address, with the length of its network; a target has the greatest. A network of all
+    /// addresses names none.
+    pub(crate) fn gateways_at(&self, ip: IpAddr) -> impl Iterator<Item = (&Gateway, u8)> {
+        self.at(ip).filter_map(|(candidate, length)| Some((candidate.gateway()?, length)))
+    }
+
+    /// The length of the longest network with this address that a trunk of a tenant has; 0 without one.
+    pub(crate) fn claim_of(&self, tenant: &Name, ip: IpAddr) -> u8 {
+        let is_its =
+            |it: &Candidate| matches!(it, Candidate::Trunk(trunk) if trunk.tenant.as_ref() == Some(tenant));
+        self.at(ip).filter(|(candidate, _)| is_its(candidate)).map(|(_, length)| length).max().unwrap_or(0)
+    }
+
+    /// The first gateway that has a target at this address and port.
+    pub(crate) fn gateway_at(&self, at: SocketAddr) -> Option<&Gateway> {
+        self.targets_at(at.ip()).find(|(_, port)| *port == at.port())?.0.gateway()
+    }
+
+    /// Whether a gateway has a target at this address and port.
+    pub(crate) fn is_target(&self, gateway: &Gateway, source: IpAddr, port: Option<u16>) -> bool {
+        self.targets_at(source)
+            .any(|(it, at)| *it.key().1 == gateway.name && port.is_none_or(|port| port == *at))
+    }
+
+    /// The host names that trunks and gateways admit, and those of gateways' targets.
+    pub(crate) fn host_names(&self) -> BTreeSet<String> {
+        self.with_names.values().flat_map(Candidate::host_names).collect()
+    }
+
+    /// Host names have these addresses from now on.
+    pub(crate) fn set_hosts(&mut self, hosts: Hosts) {
+        let affected = self.with_names.clone();
+        affected.values().for_each(|it| self.remove(it));
+        self.hosts = Arc::new(hosts);
+        affected.values().for_each(|it| self.add(it));
+    }
+
+    pub(super) fn add(&mut self, candidate: &Candidate) {
+        let (is_gateway, name) = candidate.key();
+        if candidate.host_names().next().is_some() {
+            self.with_names.insert((is_gateway, name.clone()), candidate.clone());
+        }
+        for (ip, port) in self.addresses_of_targets(candidate) {
+            let all = Arc::make_mut(self.targets.entry(ip).or_default());
+            all.insert(all.partition_point(|(it, _)| it.key() <= candidate.key()), (candidate.clone(), port));
+        }
+        let places = self.places(candidate);
+        let Some(trunk) = candidate.by_username() else {
+            return places.iter().for_each(|place| self.list(*place, candidate.clone()));
+        };
+        let likeness = Likeness::of(trunk);
+        for place in places.iter().copied() {
+            let first = self.first_alike(place, &likeness);
+            self.alike.insert((place, likeness.clone(), name.clone()), trunk.clone());
+            if first.as_ref().is_none_or(|first| first.key() > candidate.key()) {
+                self.list(place, candidate.clone());
+                first.inspect(|first| self.unlist(place, first));
+            }
+        }
+        self.by_username.insert(name.clone(), (candidate.clone(), places));
+    }
+
+    pub(super) fn remove(&mut self, candidate: &Candidate) {
+        let (is_gateway, name) = candidate.key();
+        self.with_names.remove(&(is_gateway, name.clone()));
+        for (ip, _) in self.addresses_of_targets(candidate) {
+            let all = Arc::make_mut(self.targets.entry(ip).or_default());
+            all.retain(|(it, _)| it.key() != candidate.key());
+            if all.is_empty() {
+                self.targets.remove(&ip);
+            }
+        }
+        let places = self.places(candidate);
+        places.iter().for_each(|place| self.unlist(*place, candidate));
+        let Some(trunk) = candidate.by_username() else { return };
+        let likeness = Likeness::of(trunk);
+        for place in places.iter().copied() {
+            self.alike.remove(&(place, likeness.clone(), name.clone()));
+            if let Some(first) = self.first_alike(place, &likeness) {
+                self.list(place, first);
+            }
+        }
+        self.by_username.remove(name);
+    }
+
+    fn list(&mut self, place: Place, candidate: Candidate) {
+        let all = Arc::make_mut(self.listed.entry(place).or_default());
+        if let Some(network) = place.filter(|_| all.is_empty()) {
+            *self.lengths.entry(length_of(network)).or_default() += 1;
+        }
+        if let Err(at) = all.binary_search_by(|it| it.key().cmp(&candidate.key())) {
+            all.insert(at, candidate);
+        }
+    }
+
+    fn unlist(&mut self, place: Place, candidate: &Candidate) {
+        let Some(all) = self.listed.get_mut(&place) else { return };
+        if let Ok(at) = all.binary_search_by(|it| it.key().cmp(&candidate.key())) {
+            Arc::make_mut(all).remove(at);
+        }
+        if all.is_empty() {
+            self.listed.remove(&place);
+            if let Some(count) = place.and_then(|network| self.lengths.get_mut(&length_of(network))) {
+                *count -= 1;
+            }
+            self.lengths.retain(|_, count| *count > 0);
+        }
+    }
+
+    fn first_alike(&self, place: Place, likeness: &Arc<Likeness>) -> Option<Candidate> {
+        let ((at, like, _), trunk) = self.alike.range((place, likeness.clone(), Name::least())..).next()?;
+        (*at == place && like == likeness).then(|| Candidate::Trunk(trunk.clone()))
+    }
+
+    fn places(&self, candidate: &Candidate) -> Arc<[Place]> {
+        // Without an account nobody can show that it is this trunk: a stranger would be asked for nothing.
+        if matches!(candidate, Candidate::Trunk(it) if candidate.has_no_networks() && !it.accounts.is_empty())
+        {
+            return Arc::new([None]);
+        }
+        let access = &candidate.settings().access;
+        let hosts = access.hosts.iter().filter_map(|host| Host::parse(host));
+        let addresses = hosts.flat_map(|host| self.addresses(&host)).map(IpNet::from);
+        let networks: BTreeSet<IpNet> = access.networks.iter().map(IpNet::trunc).chain(addresses).collect();
+        networks.into_iter().map(Some).collect()
+    }
+
+    fn addresses_of_targets(&self, candidate: &Candidate) -> Vec<(IpAddr, u16)> {
+        let targets = candidate.gateway().into_iter().flat_map(|it| &it.targets);
+        let addresses = targets.flat_map(|target| {
+            let port = target.port.unwrap_or_else(|| target.transport().default_port());
+            self.addresses(&target.host).into_iter().map(move |ip| (ip.to_canonical(), port))
+        });
+        addresses.collect()
+    }
+
+    fn addresses(&self, host: &Host) -> Vec<IpAddr> {
+        match host {
+            Host::Ip(ip) => vec![*ip],
+            Host::Name(name) => self.hosts.get(name).cloned().unwrap_or_default(),
+        }
+    }
+
+    /// The candidates whose networks hold an address, each with the length of its network, the longest first.
+    fn networks_of(&self, ip: IpAddr) -> impl Iterator<Item = (&Candidate, u8)> {
+        let lengths = self.lengths.keys().filter(move |(is_v6, _)| *is_v6 == ip.is_ipv6());
+        lengths.flat_map(move |(_, Reverse(length))| {
+            let listed = IpNet::new(ip, *length).ok().and_then(|it| self.listed.get(&Some(it.trunc())));
+            listed.into_iter().flat_map(|all| all.iter()).map(|candidate| (candidate, *length))
+        })
+    }
+
+    fn targets_at(&self, ip: IpAddr) -> impl Iterator<Item = &(Candidate, u16)> {
+        self.targets.get(&ip.to_canonical()).into_iter().flat_map(|all| all.iter())
+    }
+
+    fn at(&self, ip: IpAddr) -> impl Iterator<Item = (&Candidate, u8)> {
+        let ip = ip.to_canonical();
+        let targets = self.targets_at(ip).map(move |(it, _)| (it, IpNet::from(ip).prefix_len()));
+        self.networks_of(ip).filter(|(_, length)| *length > 0).chain(targets)
+    }
+}
+
+fn length_of(network: IpNet) -> (bool, Reverse<u8>) {
+    (network.addr().is_ipv6(), Reverse(network.prefix_len()))
+}

@@ -1,0 +1,140 @@
+//! Indexes that are updated change by change agree with a search through all resources.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use crate::settings::AuthMethod;
+use crate::*;
+
+/// A seeded xorshift generator.
+struct Dice(u64);
+
+impl Dice {
+    fn below(&mut self, n: u64) -> u64 {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        self.0 % n
+    }
+
+    fn name(&mut self, stem: &str) -> Name {
+        Name::new(&format!("{stem}{}", self.below(5))).unwrap()
+    }
+
+    fn target(&mut self) -> SipTarget {
+        SipTarget::parse(&format!("sip:10.0.0.{}", self.below(4))).unwrap()
+    }
+
+    fn specs(&mut self) -> Vec<TargetSpec> {
+        (0..self.below(3)).map(|_| TargetSpec::Sip(self.target())).collect()
+    }
+
+    fn settings(&mut self) -> Settings {
+        let mut it = Settings::default();
+        let networks = ["10.0.0.0/24", "10.0.0.1/32", "10.0.0.2/31"];
+        it.access.networks =
+            networks.iter().filter(|_| self.below(3) == 0).map(|it| it.parse().unwrap()).collect();
+        it.access.auth = vec![if self.below(2) == 0 { AuthMethod::Digest } else { AuthMethod::Address }];
+        it.probe.interval = Duration::from_secs(self.below(3));
+        it.delivery.targets = self.specs();
+        it.redirect.reauthorize_as = (self.below(8) == 0).then(|| self.name("t"));
+        it
+    }
+
+    fn resource(&mut self) -> Resource {
+        match self.below(3) {
+            0 => {
+                let account =
+                    Account { username: self.name("user").to_string(), password: Secret::given("x") };
+                let accounts = if self.below(3) == 0 { Vec::new() } else { vec![account] };
+                Resource::Trunk(Box::new(Trunk {
+                    accounts,
+                    settings: self.settings(),
+                    ..Trunk::new(self.name("t"))
+                }))
+            }
+            1 => {
+                let (targets, register, settings) =
+                    (vec![self.target()], self.below(2) == 0, self.settings());
+                Resource::Gateway(Box::new(Gateway {
+                    targets,
+                    register,
+                    settings,
+                    ..Gateway::new(self.name("g"))
+                }))
+            }
+            _ => {
+                let (e164, trunk, delivery) = (self.name("+31"), self.name("t"), self.specs());
+                Resource::Number(Number { e164, trunk, delivery, cnam: None, cnam_lookup: false })
+            }
+        }
+    }
+}
+
+fn all(resources: &Resources) -> Vec<Resource> {
+    Kind::ALL.iter().flat_map(|kind| resources.all(*kind)).collect()
+}
+
+/// Whether every reference is met and no user name is in two trunks.
+fn is_whole(all: &[Resource]) -> bool {
+    let has = |it: &Reference| all.iter().any(|other| other.kind() == it.kind && other.name() == &*it.name);
+    let accounts =
+        all.iter().filter_map(|it| if let Resource::Trunk(it) = it { it.accounts.first() } else { None });
+    let mut users: Vec<&str> = accounts.map(|it| it.username.as_str()).collect();
+    users.sort_unstable();
+    all.iter().flat_map(Resource::references).all(|it| has(&it))
+        && users.windows(2).all(|pair| pair[0] != pair[1])
+}
+
+/// The shortest interval at which any owner of a target probes it.
+fn interval(resources: &Resources, target: &SipTarget) -> Option<Duration> {
+    let spec = TargetSpec::Sip(target.clone());
+    let owners = all(resources).into_iter().filter_map(|it| match it {
+        Resource::Gateway(it) if it.targets.contains(target) => Some(it.probe.interval),
+        Resource::Trunk(it) if it.delivery.targets.contains(&spec) => Some(it.probe.interval),
+        Resource::Number(it) if it.delivery.contains(&spec) => {
+            Some(resources.trunks[&it.trunk].probe.interval)
+        }
+        _ => None,
+    });
+    owners.filter(|it| !it.is_zero()).min()
+}
+
+#[test]
+fn indexes_after_many_changes_are_those_of_the_resources_alone() {
+    let (mut dice, mut resources, mut made) = (Dice(38), Resources::default(), 0);
+    for _ in 0..1_500 {
+        let set: Vec<Resource> = (0..=dice.below(2)).map(|_| dice.resource()).collect();
+        let deletes = dice.below(3) == 0;
+        let mut wanted = all(&resources);
+        for new in &set[..if deletes { 1 } else { set.len() }] {
+            wanted.retain(|it| (it.kind(), it.name()) != (new.kind(), new.name()));
+            wanted.extend((!deletes).then(|| new.clone()));
+        }
+        let is_done = match deletes {
+            true => !matches!(resources.delete(set[0].kind(), set[0].name()), Err(DeleteError::Named { .. })),
+            false => resources.apply(set).is_ok(),
+        };
+        assert_eq!(is_done, is_whole(&wanted), "{wanted:?}");
+        made += u32::from(is_done);
+        let mut anew = Resources::default();
+        anew.apply(all(&resources).into_iter().rev().collect()).unwrap();
+        assert_eq!(resources.probed(), anew.probed());
+        for host in 0..5 {
+            let ip = IpAddr::from([10, 0, 0, host]);
+            let found =
+                |it: &Resources| format!("{:?}", it.index.sources.candidates(ip, Transport::Udp, 5060));
+            assert_eq!(found(&resources), found(&anew));
+            let target = SipTarget::parse(&format!("sip:{ip}")).unwrap();
+            assert_eq!(
+                resources.probed().get(&target.peer()).map(|it| it.probe.interval),
+                interval(&resources, &target)
+            );
+            let trunk = format!("t{host}");
+            assert!(
+                resources.numbers_of(&trunk).eq(resources.numbers.values().filter(|it| *it.trunk == trunk))
+            );
+        }
+    }
+    assert!((500..1_400).contains(&made), "changes were made and refused: {made}");
+}
