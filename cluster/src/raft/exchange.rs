@@ -27,6 +27,8 @@ pub(super) struct Exchange {
 struct Open {
     next: u64,
     channels: BTreeMap<u64, Waiting>,
+    /// When each node last answered to a chunk of a snapshot.
+    snapshot_answers: BTreeMap<u64, Instant>,
 }
 
 struct Waiting {
@@ -43,7 +45,8 @@ impl Exchange {
         spawn: Arc<dyn Spawn>,
         first: u64,
     ) -> Arc<Exchange> {
-        let open = Mutex::new(Open { next: first, channels: BTreeMap::new() });
+        let open =
+            Mutex::new(Open { next: first, channels: BTreeMap::new(), snapshot_answers: BTreeMap::new() });
         Arc::new(Exchange { shard, frames, clock, spawn, open, followers: Followers::default() })
     }
 
@@ -60,6 +63,16 @@ impl Exchange {
     /// Sends a frame; `false` if it is lost.
     pub(super) fn send(&self, to: u64, purpose: Purpose, frame: &Frame) -> bool {
         self.frames.as_ref().is_some_and(|frames| frames.send(to, purpose, frame.encode(self.shard)))
+    }
+
+    /// A node has answered to a chunk of a snapshot.
+    pub(super) fn note_snapshot_answer(&self, from: u64) {
+        self.lock().snapshot_answers.insert(from, self.now());
+    }
+
+    /// Whether a node has answered to a chunk of a snapshot since then.
+    pub(super) fn takes_snapshot(&self, node: u64, since: Instant) -> bool {
+        self.lock().snapshot_answers.get(&node).is_some_and(|at| *at >= since)
     }
 
     /// An answer has come.

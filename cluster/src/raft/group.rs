@@ -64,9 +64,9 @@ impl Group {
         let config = Arc::new(config.validate().map_err(|error| Stopped::new(&error))?);
         let (ambient, store) =
             (Ambient::new(spawn.clone(), chance), Store::new(log.clone(), frames.is_some().then_some(node)));
-        let exchange = Exchange::new(shard, frames, clock, spawn, first_ticket);
+        let exchange = Exchange::new(shard, frames, clock, spawn.clone(), first_ticket);
         let network = Network { exchange: exchange.clone(), disk: disk.clone(), patience: detect };
-        let inbox = Inbox::new(disk.clone(), replicated.clone());
+        let inbox = Inbox::new(disk.clone(), replicated.clone(), spawn);
         let machine = Machine::new(replicated, exchange.clone(), disk, place.0);
         let started = openraft::Raft::new(node.0, config, network, store, machine);
         let raft = ambient.scope(started).await.map_err(|error| Stopped::new(&error))?;

@@ -186,9 +186,15 @@ impl Raft {
                 .and_then(|all| all.get(&node.0).copied().flatten())
                 .map(|at| at.index)
         };
-        let heard = self.group.raft.wait(Some(FIRST_WORD_MAX));
-        let heard = heard.metrics(|it| is_gone(it) || matched(it).is_some(), "the node answers").await;
-        if heard.is_err() {
+        let began = self.group.exchange.now();
+        let heard = async |within| {
+            let wait = self.group.raft.wait(Some(within));
+            wait.metrics(|it| is_gone(it) || matched(it).is_some(), "the node answers").await.is_ok()
+        };
+        // A node that is sent a snapshot matches no entry until it has installed that.
+        let is_heard = heard(FIRST_WORD_MAX).await
+            || (self.group.exchange.takes_snapshot(node.0, began) && heard(SNAPSHOT_MAX).await);
+        if !is_heard {
             if is_new {
                 let gone = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
                 self.group.raft.change_membership(gone, true).await.map_err(error)?;
@@ -266,4 +272,6 @@ fn error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeEr
 
 /// How long a node that is to join may take to answer.
 const FIRST_WORD_MAX: Duration = Duration::from_secs(8);
+/// How much longer it may take to receive and install a snapshot.
+const SNAPSHOT_MAX: Duration = Duration::from_secs(600);
 const END_WITHIN: Duration = Duration::from_secs(2);

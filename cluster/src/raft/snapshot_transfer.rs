@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use call::NodeId;
-use env::{Disk, DiskOp, Lane, Purpose};
+use env::{Disk, DiskOp, Lane, Purpose, Spawn};
+use futures::channel::oneshot;
 use openraft::raft::SnapshotResponse;
 use openraft::storage::Snapshot;
 use openraft::type_config::TypeConfigExt;
@@ -66,6 +67,7 @@ pub(super) async fn send(
         else {
             return None;
         };
+        exchange.note_snapshot_answer(to);
         if have >= len {
             let delivered = Delivered { transfer, vote, meta: snapshot.meta.clone() };
             match ask(Request::Delivered(delivered), INSTALL_WITHIN).await? {
@@ -85,6 +87,7 @@ pub(super) async fn send(
 pub(super) struct Inbox {
     into: Arc<dyn Replicated>,
     disk: Arc<dyn Disk>,
+    spawn: Arc<dyn Spawn>,
     coming: Arc<Mutex<Option<Coming>>>,
 }
 
@@ -96,8 +99,8 @@ struct Coming {
 }
 
 impl Inbox {
-    pub(super) fn new(disk: Arc<dyn Disk>, into: Arc<dyn Replicated>) -> Inbox {
-        Inbox { into, disk, coming: Arc::default() }
+    pub(super) fn new(disk: Arc<dyn Disk>, into: Arc<dyn Replicated>, spawn: Arc<dyn Spawn>) -> Inbox {
+        Inbox { into, disk, spawn, coming: Arc::default() }
     }
 
     /// Takes a chunk; gives how much has come.
@@ -135,7 +138,15 @@ impl Inbox {
         if coming.have != transfer.len {
             return Some(Answer::Received(coming.have));
         }
-        let install = match unpack(&self.into, &*self.disk, FILE) {
+        // A large one takes seconds to read, and the link to its sender would time out meanwhile.
+        let (tell, told) = oneshot::channel();
+        let (into, disk) = (self.into.clone(), self.disk.clone());
+        self.spawn.aside(Box::new(move || drop(tell.send(unpack(&into, &*disk, FILE)))));
+        let unpacked = told.await.ok()?;
+        // Another snapshot may have taken the file.
+        let now = *self.coming.lock().unwrap_or_else(PoisonError::into_inner);
+        now.filter(|now| (now.from, now.transfer, now.have) == (from, transfer, transfer.len))?;
+        let install = match unpacked {
             Ok(install) => install,
             Err(error) => {
                 tracing::warn!(%from, %error, "a snapshot came damaged");

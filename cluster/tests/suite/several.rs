@@ -623,3 +623,26 @@ fn frames_that_are_lost_cost_time_and_nothing_else() {
         assert!((0..30).all(|n| has(nodes.node(1), &format!("t{n}"))));
     });
 }
+
+#[test]
+fn a_node_joins_though_it_takes_long_to_read_the_snapshot() {
+    virtually(|| async {
+        let mut nodes = Nodes::found_with(71, 3, |it| it.snapshot_every = 32 << 10).await;
+        let leader = nodes.leader().await;
+        pause(1000).await;
+        // A thousand entries stay in the log behind a snapshot.
+        for _ in 0..1300 {
+            nodes.node(leader).proposer().ask(Command::Tick).await.unwrap();
+        }
+        let deck = crate::stage::deck(20_000);
+        nodes.node(leader).put(vec![deck.clone()]).await.unwrap().unwrap();
+        pause(2000).await;
+        // A node that says nothing is given up after 8 s.
+        crate::support::ASIDE_MS.set(12_000);
+        let (coming, began) = (nodes.begin(4, |config| config.joins = true), tokio::time::Instant::now());
+        nodes.node(leader).join(NodeId(4), peer(4).at).await.unwrap();
+        assert!(began.elapsed().as_secs() >= 12, "it was sent a snapshot");
+        nodes.up.insert(4, coming.await.unwrap());
+        assert_eq!(nodes.node(4).read(|it| it.resources().get(trunk::Kind::Tariff, "deck")), Some(deck));
+    });
+}

@@ -62,6 +62,20 @@ impl Task for OneTask {
 }
 
 impl Spawn for Tasks {
+    /// As long as a node takes to read a large snapshot, where a test says so.
+    fn aside(&self, work: Box<dyn FnOnce() + Send>) {
+        match ASIDE_MS.get() {
+            0 => work(),
+            ms => drop(self.spawn(
+                "aside",
+                Box::pin(async move {
+                    pause(ms).await;
+                    work();
+                }),
+            )),
+        }
+    }
+
     fn spawn(&self, _: &'static str, task: BoxFuture<'static, ()>) -> Box<dyn Task> {
         let handle = tokio::spawn(task).abort_handle();
         self.all.lock().unwrap().push(handle.clone());
@@ -407,4 +421,9 @@ impl Bench {
     pub fn used(&self, scope: &Scope) -> u32 {
         self.state.usage(scope).concurrent
     }
+}
+
+thread_local! {
+    /// How long work takes that a node does aside.
+    pub static ASIDE_MS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }

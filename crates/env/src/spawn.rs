@@ -21,6 +21,10 @@ pub trait Spawn: Send + Sync + 'static {
     fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Box<dyn Task>;
     /// Waits until `at` on the node's clock.
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()>;
+    /// Runs work that may take seconds, without holding up the tasks. In virtual time it takes none, and is done at once.
+    fn aside(&self, work: Box<dyn FnOnce() + Send>) {
+        work();
+    }
     /// For how long its tasks have run so far. In virtual time, work takes none.
     fn busy(&self) -> Duration {
         Duration::ZERO

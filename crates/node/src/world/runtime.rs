@@ -48,6 +48,10 @@ impl Spawn for TokioSpawn {
         Box::pin(tokio::time::sleep_until(self.clock.to_tokio(at)))
     }
 
+    fn aside(&self, work: Box<dyn FnOnce() + Send>) {
+        drop(self.runtime.spawn_blocking(work));
+    }
+
     fn busy(&self) -> Duration {
         // Not the time between its sleeps: where it waits for a core, a further thread would find none either.
         self.work.and_then(|it| it.used().ok()).unwrap_or_default()

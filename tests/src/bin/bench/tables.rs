@@ -65,7 +65,7 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
     let last = format!("/v1/numbers/%2B{}", tables::number(numbers / 5 * 5 - 1).trim_start_matches('+'));
     let has_all = |node: &Node| {
         let has = || node.ready() && http::get(node.http(), &last).is_ok_and(|it| it.status == 200);
-        wait::until("the node has the last number", Duration::from_secs(300), has);
+        wait::until("the node has the last number", Duration::from_secs(60), has);
     };
     timed("restart", || {
         trio.node_mut(2).kill();
@@ -74,7 +74,7 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
     });
     timed("join of a fourth", || {
         trio.add(4, false).spawn();
-        trio.order(1, &["join", &format!("4@{}", trio.link(4))]);
+        trio.ordered(1, &["join", &format!("4@{}", trio.link(4))]);
         has_all(trio.node(4));
     });
     let kept =
