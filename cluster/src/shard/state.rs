@@ -143,14 +143,14 @@ impl ShardState {
         ended: &mut Vec<Arc<CallRecord>>,
     ) -> Outcome {
         let Some(record) = self.calls.get_mut(&id) else { return Outcome::Call(call::Outcome::Stale) };
+        if !may_apply_alone(record, change) && !planted("shard-changes-slots") {
+            return Outcome::Elsewhere;
+        }
         match change {
-            Change::Attempt(attempt)
-                if takes_nothing_new(record, attempt) || planted("shard-changes-slots") =>
-            {
+            Change::Attempt(attempt) => {
                 Arc::make_mut(record).apply(change, Some(attempt.from_target), self.time);
                 return Outcome::Call(call::Outcome::Target(attempt.from_target));
             }
-            Change::Attempt(_) => return Outcome::Elsewhere,
             Change::End(end) => {
                 let refused = matches!(record.phase, Phase::Ringing { .. }).then_some(end.status);
                 self.post.write(News::Ended(Arc::new(Cdr::ended(record, end, None, (by, by))), refused));
@@ -231,6 +231,27 @@ impl ShardState {
             }
             Ok(ControlFlow::Continue(()))
         })
+    }
+}
+
+/// Whether a shard may apply a change without the main group: it takes no slot, window or money. Each kind is named, so that a
+/// new one is decided here.
+fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
+    match change {
+        Change::Attempt(attempt) => takes_nothing_new(record, attempt),
+        // The main group gets news of these two.
+        Change::Confirm(_) | Change::End(_) => true,
+        Change::Progress(_)
+        | Change::Cancel(_)
+        | Change::Acked(_)
+        | Change::Update(_)
+        | Change::Advance(..)
+        | Change::Rehome(_)
+        | Change::Mark(_)
+        | Change::Ivr(_)
+        | Change::Tagged(_)
+        | Change::Moved(..)
+        | Change::Latched(..) => true,
     }
 }
 
