@@ -63,6 +63,8 @@ pub struct Variety {
     pub menus: bool,
     /// Whether three calls of four are to numbers of ours that forward them.
     pub forwards: bool,
+    /// Whether a rate deck of many chunks is being loaded whenever a fault begins.
+    pub decks: bool,
 }
 
 impl Variety {
@@ -113,6 +115,7 @@ impl Variety {
             },
             prepaid,
             menus: false,
+            decks: seed % 8 == 5,
             forwards: crate::forwards::of(seed)
                 && redirects.is_none()
                 && accounts.is_none()
@@ -146,6 +149,7 @@ impl Variety {
             prepaid: None,
             menus: false,
             forwards: false,
+            decks: false,
         }
     }
 
@@ -214,6 +218,7 @@ impl fmt::Display for Variety {
         f.write_str(if self.holds { ", callers hold" } else { "" })?;
         f.write_str(if self.emergencies { ", some call for help" } else { "" })?;
         f.write_str(if self.menus { ", a menu takes every second call" } else { "" })?;
+        f.write_str(if self.decks { ", rate decks are loaded" } else { "" })?;
         f.write_str(if self.forwards { ", numbers forward most calls" } else { "" })?;
         match self.prepaid {
             Some(Prepaid::Calls(calls)) => write!(f, ", {calls} calls are paid")?,

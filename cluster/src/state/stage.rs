@@ -10,6 +10,7 @@ use std::time::Duration;
 use call::{Incarnation, NodeId};
 use imbl::{OrdSet, Vector};
 use machine::ClusterTime;
+use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 use trunk::{ApplyError, Draft, Kind, Name, Resource, Resources, Row, Word};
 
@@ -157,6 +158,9 @@ impl Staging<'_> {
         if let Some(outcome) = outcome {
             self.discard(&stage);
             return outcome;
+        }
+        if planted("draft-is-seen") {
+            self.state.resources = Arc::new(stage.draft.clone().into_unchecked());
         }
         stage.head.expires = expires;
         self.state.stage = Some(stage);

@@ -263,6 +263,16 @@ impl<'a> Site<'a> {
     }
 
     fn begin(&mut self, place: usize, fault: &Fault) {
+        if self.plan.variety.decks
+            && !self.plan.old
+            && let Some(node) = self.members.alive().into_iter().cycle().nth(place)
+        {
+            self.works.push(Box::pin(async move {
+                // Loaded or not, both are right.
+                drop(node.cluster().put(vec![crate::invariants::deck(place as u64)]).await);
+                Done::Asked
+            }));
+        }
         let victims = self.victims(fault);
         let victim = victims.first().copied();
         match fault.kind {

@@ -10,6 +10,7 @@ mod cdrs;
 mod claimants;
 mod credentials;
 mod deaf;
+mod decks;
 mod digests;
 mod downs;
 mod drained;
@@ -83,6 +84,7 @@ pub use cdrs::OneCdrPerCall;
 pub use claimants::OneClaimant;
 pub use credentials::NoLeak;
 pub use deaf::NobodyIsDeaf;
+pub use decks::deck;
 pub use digests::EqualDigests;
 pub use downs::LiveFirst;
 pub use drained::DrainedIsEmpty;
@@ -388,6 +390,9 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     ];
     all.extend(plan.prepaid().map(|prepaid| Box::new(PaidFor::new(prepaid)) as Box<dyn Invariant>));
     all.extend(elected::LeaderIsElected::new(plan).map(|it| Box::new(it) as Box<dyn Invariant>));
+    if plan.variety.decks {
+        all.push(Box::new(decks::DeckIsWhole));
+    }
     if plan.has_forwards() {
         all.push(Box::new(payers::EveryLegIsPaid));
     }

@@ -253,17 +253,16 @@ impl Redirected {
             let redirect = cdr.redirect.as_ref()?;
             let owner = if cdr.linked.is_some() { redirects::forwarder() } else { plan::trunk_name() };
             let known = self.parties.get(&cdr.id).filter(|(attempts, _)| *attempts == cdr.attempts.len());
+            // Both are made in one step. A forwarded leg may have been redirected again, and stays its payer's.
+            let next = state.cdrs().find(|(other, _)| *other == number + 1);
+            let has_forwarded_leg = next.and_then(|(_, next)| next.linked) == Some(cdr.id);
             let by = match known {
-                _ if redirect.forwarded => true,
+                _ if redirect.forwarded || has_forwarded_leg => true,
                 Some((_, Party::Gateway { name })) => cdr.gateway.as_ref() == Some(name),
                 Some((_, Party::Trunk { .. })) => false,
                 None => true,
             };
-            // Both are made in one step.
-            let next = state.cdrs().find(|(other, _)| *other == number + 1);
-            let lacks = redirect.forwarded
-                && cdr.linked.is_none()
-                && next.and_then(|(_, next)| next.linked) != Some(cdr.id);
+            let lacks = redirect.forwarded && cdr.linked.is_none() && !has_forwarded_leg;
             let (trunk, gateway) = (&cdr.trunk, &cdr.gateway);
             (trunk.as_ref() != Some(&owner) || !by || lacks).then(|| {
                 let lacks = if lacks { ", and no trunk has forwarded it" } else { "" };

@@ -10,7 +10,7 @@ use node::NodeHandle;
 use trunk::Scope;
 
 use super::{Invariant, Sent, View};
-use crate::fault::Effects;
+use crate::fault::{Effects, Kind};
 use crate::plan::trunk_name;
 use crate::prepaid::is_spent;
 use crate::sip_text::Start;
@@ -30,7 +30,7 @@ pub struct NoFalseRefusal {
     refused: BTreeSet<u32>,
 }
 
-fn is_full(state: &State) -> bool {
+fn is_full(state: &State, is_far_apart: bool) -> bool {
     let trunk = Scope::Trunk(trunk_name());
     let mut scopes: Vec<&Scope> = state.slots().map(|(scope, ..)| scope).collect();
     // Slots come scope by scope.
@@ -38,8 +38,8 @@ fn is_full(state: &State) -> bool {
     let mut scopes = scopes.into_iter().chain([&trunk]);
     let has_full = scopes.any(|scope| {
         let limit = state.resources().concurrent(scope);
-        // Nobody knows what a shard without a majority has spent of its loan (I-52).
-        let silent = state.shards().iter().filter(|(_, it)| !it.has_majority(state));
+        // Nobody knows what a shard without a majority has spent of its loan (I-52), nor one that takes over a second to say so.
+        let silent = state.shards().iter().filter(|(_, it)| is_far_apart || !it.has_majority(state));
         let lent: u32 = silent.map(|(_, it)| it.lent(scope)).sum();
         limit.is_some_and(|limit| state.usage(scope).concurrent + lent >= limit)
     });
@@ -81,6 +81,12 @@ impl NoFalseRefusal {
         }
     }
 
+    fn is_full(&self, node: &NodeHandle) -> bool {
+        node.cluster().read(|state| {
+            is_full(state, !state.shards().is_empty() && self.effects.counts().contains_key(&Kind::FarApart))
+        })
+    }
+
     fn refuses(&mut self, at: Instant, number: u32, full_now: bool) -> bool {
         let asked = self.asked.get(&number).copied().unwrap_or(at);
         let lately = self.full.is_some_and(|full| full >= asked || at.since(full) < RECENT);
@@ -115,7 +121,7 @@ impl Invariant for NoFalseRefusal {
             let before = self.seen.get(&node.cluster().node().0).copied().unwrap_or_default();
             Progress::of(node).hides(before)
         };
-        let full_now = sent.nodes.iter().any(|node| leapt(node) || node.cluster().read(is_full));
+        let full_now = sent.nodes.iter().any(|node| leapt(node) || self.is_full(node));
         let right = self.refuses(sent.at, number, full_now);
         (!right).then(|| format!("call #{number} hears {status} and nothing is full"))
     }
@@ -124,7 +130,7 @@ impl Invariant for NoFalseRefusal {
         for node in view.moved {
             let now = Progress::of(node);
             let before = self.seen.insert(node.cluster().node().0, now).unwrap_or_default();
-            if now.hides(before) || node.cluster().read(is_full) {
+            if now.hides(before) || self.is_full(node) {
                 self.full = Some(view.at);
             }
         }

@@ -44,7 +44,10 @@ impl Leg {
         if matches!(method, "ACK" | "CANCEL") || self.branches.get(letter.branch) == Some(&number) {
             return None;
         }
-        let wrong = number <= self.cseq && self.cseq > 0;
+        // A probe's first copy may not have left a node whose address was still shut, and the BYE does not wait for it.
+        let is_late_probe =
+            method == "OPTIONS" && !self.to_tag.is_empty() && !self.branches.values().any(|it| *it == number);
+        let wrong = number <= self.cseq && self.cseq > 0 && !is_late_probe;
         let found = wrong.then(|| format!("{method} has CSeq {number} after {}", self.cseq));
         self.branches.insert(letter.branch.to_owned(), number);
         self.cseq = self.cseq.max(number);

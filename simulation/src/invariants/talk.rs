@@ -8,7 +8,7 @@ use machine::Instant;
 use peer::Manner;
 
 use super::Oracle;
-use crate::fault::{Effects, Kind};
+use crate::fault::{Effects, Kind, Who};
 use crate::peers::{End, Society};
 use crate::plan::{Plan, is_caller};
 use crate::talk::{Air, Hearing};
@@ -40,7 +40,13 @@ pub fn all_hear(oracle: &Oracle, at: Instant, air: &Air, society: &Society, effe
     for ((number, end), hearing) in &air.heard().ends {
         // A re-INVITE that names the new home may have gone into a connection that the peer had lost: over TCP it is
         // said once (RFC 3261 §17.1.1.2).
-        let untold = effects.adoption(*number).is_some() && effects.is_unheard(*number);
+        // Or to a port that its NAT has closed since the peer last sent a request.
+        let is_rebound = |caller| {
+            plan.faults.iter().any(|it| it.kind == Kind::NatRebinding && it.who == Who::Peer(caller))
+        };
+        let is_hidden = effects.is_unheard(*number)
+            || plan.calls.iter().any(|it| it.number == *number && is_rebound(it.caller));
+        let untold = effects.adoption(*number).is_some() && is_hidden;
         let exempt = effects.is_forged(*number)
             || is_deaf(plan, *number, *end, effects)
             || untold

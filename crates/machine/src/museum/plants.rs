@@ -265,8 +265,8 @@ pub static PLANTS: &[Plant] = &[
         .within("--only far-apart"),
     plant("emergency-needs-the-log", "a node that can't write its log refuses an emergency call", "I-27"),
     plant("forward-without-payer", "a leg that a delivery list forwards names no payer", "I-58"),
-    plant("moved-peer-not-followed", "requests go to the port that a peer behind NAT has left", "I-19")
-        .within("--only nat-rebinding"),
+    plant("moved-peer-not-followed", "requests go to the port that a peer behind NAT has left", "I-19"),
+    plant("draft-is-seen", "the rows of a large change count before it is activated", "I-60"),
     plant("votes-in-one-zone", "votes are given without a look at zones", "healing"),
     plant("log-overstated", "a candidate says that its log is longer than any", "I-45"),
     plant("batch-at-own-time", "each node applies a batch at its own civil time", "I-46"),

@@ -1,0 +1,35 @@
+//! I-60: a change that goes to the log in chunks is seen whole or not at all.
+
+use trunk::{Money, Name, Rate, Resource, Tariff};
+
+use super::{Invariant, View};
+
+const NAME: &str = "deck";
+/// About three chunks.
+const RATES: usize = 6_000;
+
+/// A tariff that no trunk names, whose rates all have this price.
+pub fn deck(price: u64) -> Resource {
+    let rate = |n| Rate { prefix: format!("+1{n:09}").into(), per_minute: Money(price), setup: Money(0) };
+    let (name, rates) = (Name::new(NAME).expect("a word"), (0..RATES).map(rate).collect());
+    Resource::Tariff(Tariff { name, currency: "USD".to_owned(), increments: [1, 1], rates })
+}
+
+/// I-60, in a world that loads decks.
+#[derive(Debug)]
+pub struct DeckIsWhole;
+
+impl Invariant for DeckIsWhole {
+    fn clause(&self) -> &'static str {
+        "I-60 a large change is seen whole or not at all"
+    }
+
+    fn look(&mut self, view: &View<'_>) -> Option<String> {
+        view.moved.iter().find_map(|node| {
+            let deck = node.cluster().read(|state| state.resources().tariffs.get(NAME).cloned())?;
+            let price = |n: usize| deck.rates.get(&format!("+1{n:09}"), false).map(|it| it.per_minute);
+            (deck.rates.len() != RATES || price(0) != price(RATES - 1))
+                .then(|| format!("node {} has {} rates of the deck", node.cluster().node(), deck.rates.len()))
+        })
+    }
+}
