@@ -196,6 +196,9 @@ fn a_new_password_or_an_order_ends_a_registration() {
     assert_eq!(registry.apply(T, Command::RaiseVersion(14)), Outcome::Done);
     registry.register(T, "a", 1, put("sip:one@desk", 600));
     let Resource::Trunk(mut changed) = trunk(&["one", "two"]) else { panic!("a trunk") };
+    // `password_stored = true` is no new password.
+    changed.accounts[0].password = Secret::Keep;
+    changed.settings.limits.concurrent = Some(7);
     for (account, left) in [(1, Some("sip:one@desk")), (0, None)] {
         changed.accounts[account].password = Secret::given("new");
         registry.apply(T, Command::PutResources(vec![Resource::Trunk(changed.clone())]));

@@ -76,7 +76,12 @@ impl Bench {
         let mut world = World::system(clock, Arc::new(disk), Arc::new(relay));
         world.resolve = Arc::new(Zone);
         let listen = vec![(Transport::Udp, "127.0.0.1:0".parse().expect("literal"))];
-        let node = Node::start(world, NodeConfig::new(NodeId(1), "a", listen)).await.expect("a node");
+        let node = Node::start(
+            world,
+            NodeConfig { trace_bytes: 1 << 20, ..NodeConfig::new(NodeId(1), "a", listen) },
+        )
+        .await
+        .expect("a node");
         let sip = node.addresses()[0].1;
         let server = bound.serve(Arc::new(OnceLock::from(node))).expect("a thread");
         Bench { at: server.local(), sip, token, _server: server, _directory: directory }

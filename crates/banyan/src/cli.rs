@@ -267,7 +267,7 @@ pub struct GetArgs {
     /// CDRs of calls that ended before this time
     #[arg(long, value_name = "TIME")]
     pub until: Option<String>,
-    /// At most so many CDRs: the first after --after or --since, else the newest
+    /// At most so many. Of CDRs the first after --after or --since, else the newest
     #[arg(long, value_name = "N")]
     pub limit: Option<usize>,
     /// CDRs of this trunk
