@@ -263,16 +263,7 @@ impl<'a> Site<'a> {
     }
 
     fn begin(&mut self, place: usize, fault: &Fault) {
-        if self.plan.variety.decks
-            && !self.plan.old
-            && let Some(node) = self.members.alive().into_iter().cycle().nth(place)
-        {
-            self.works.push(Box::pin(async move {
-                // Loaded or not, both are right.
-                drop(node.cluster().put(vec![crate::invariants::deck(place as u64)]).await);
-                Done::Asked
-            }));
-        }
+        self.load_deck(place);
         let victims = self.victims(fault);
         let victim = victims.first().copied();
         match fault.kind {
@@ -633,6 +624,20 @@ impl<'a> Site<'a> {
             (Kind::RollingUpgrade, _) => self.upgrade(),
             (Kind::OldProgram, Some(node)) => self.downgrade(place, node),
             _ => self.set_out(place, fault, victim),
+        }
+    }
+
+    /// In a world with decks, one is on its way when the fault at this place begins.
+    fn load_deck(&mut self, place: usize) {
+        if self.plan.variety.decks
+            && !self.plan.old
+            && let Some(node) = self.members.alive().into_iter().cycle().nth(place)
+        {
+            self.works.push(Box::pin(async move {
+                // Loaded or not, both are right.
+                drop(node.cluster().put(vec![crate::invariants::deck(place as u64)]).await);
+                Done::Asked
+            }));
         }
     }
 

@@ -29,7 +29,9 @@ fn t50_a_large_change_outlives_the_leader_and_is_never_seen_in_part() {
     thread::scope(|scope| {
         let apply = scope.spawn(|| said(trio.node(asked), &["apply", "-f", "all.toml"]));
         // The rows take about 600 KB.
-        while written(&trio) < before + 60_000.0 && !apply.is_finished() {}
+        wait::until("some chunks are committed", Duration::from_secs(90), || {
+            written(&trio) >= before + 60_000.0 || apply.is_finished()
+        });
         trio.node(leader).process().expect("it runs").signal(rustix::process::Signal::KILL);
         wait::until("the change is answered", Duration::from_secs(90), || {
             assert!([0, 20_000].contains(&count(trio.node(other), "numbers")));
