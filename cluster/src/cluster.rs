@@ -211,7 +211,7 @@ struct Shared {
     leases: Arc<LeaseService>,
     tasks: Mutex<Vec<Box<dyn Task>>>,
     snapshot_every: u64,
-    /// How many large changes this process has begun.
+    /// The id of this process's next staged change.
     stages: AtomicU64,
     course: MembershipProgress,
     failed: Mutex<Option<String>>,

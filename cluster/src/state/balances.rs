@@ -222,7 +222,7 @@ impl Balances {
         }
     }
 
-    /// What is set aside for a leg that was not answered is free again.
+    /// Releases the money reserved for an unanswered leg.
     pub(super) fn release(&mut self, call: CallId) {
         self.give_back(call);
     }

@@ -232,7 +232,7 @@ impl Call {
         }
     }
 
-    /// The relay has said which peers have sent media since the call was restored. The others are probed, or are gone.
+    /// Takes the relay's packet counters after a restore. A peer without media gets OPTIONS; past the deadline the call ends.
     fn check_peers(&mut self, now: Instant, wall: WallTime, has_sent: Sides<bool>) {
         for side in [Side::Ingress, Side::Egress] {
             let (Some(known), Some(legs)) = (self.liveness.as_mut(), self.dialogs.legs.as_ref()) else {

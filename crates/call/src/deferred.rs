@@ -52,7 +52,7 @@ impl Deferred {
         Some(request)
     }
 
-    /// The next request that waits no longer.
+    /// The next deferred request that is due.
     pub fn poll(&mut self, now: Instant, stage: Stage, dialogs: &Dialogs) -> Option<Request> {
         let (request, until) = self.0.front()?;
         if now < *until && is_early(request, stage, dialogs) {

@@ -677,7 +677,7 @@ fn stands_for(ours: &[u8], theirs: &Session<'_>) -> bool {
     })
 }
 
-/// Where a stream is wanted, its direction, whether it is RTP, its clock rate, and whether its address is a guess.
+/// A stream's destination, direction, whether it is RTP, its clock rate, and whether the address is unconfirmed.
 type MediaFacts = (Option<sdp::Endpoint>, sdp::Direction, bool, u32, bool);
 
 /// What the relay needs to know of one stream of a description, if it is in use.

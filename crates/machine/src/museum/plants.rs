@@ -261,7 +261,7 @@ pub static PLANTS: &[Plant] = &[
     )
     .within("--manner ping"),
     plant("followers-sleep-on", "a follower never stands for election", "healing"),
-    plant("election-timer-fixed", "a voter waits no longer after a vote that made no leader", "I-59")
+    plant("election-timer-fixed", "the election timeout does not grow after a failed election", "I-59")
         .within("--only far-apart"),
     plant("emergency-needs-the-log", "a node that can't write its log refuses an emergency call", "I-27"),
     plant("forward-without-payer", "a leg that a delivery list forwards names no payer", "I-58"),

@@ -165,7 +165,7 @@ pub(super) const SOURCES_MAX: usize = 16;
 const MARKS_MAX: usize = 64;
 /// Indices of one rollover.
 const ROUND: u64 = 1 << 16;
-/// How many earlier rounds are tried: a day of packets of 20 ms.
+/// How many earlier SRTP rollover counters are tried: a day of 20 ms packets.
 const ROUNDS_MAX: u64 = 64;
 
 /// A packet as it came: a failed attempt to open it may overwrite it.

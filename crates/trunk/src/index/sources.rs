@@ -107,7 +107,7 @@ impl Candidate {
         access.networks.is_empty() && access.hosts.is_empty()
     }
 
-    /// Its trunk, if only a user name tells it from others.
+    /// The trunk, if it is identified by digest username alone.
     fn by_username(&self) -> Option<&Arc<Trunk>> {
         let Candidate::Trunk(trunk) = self else { return None };
         (self.has_no_networks() || trunk.access.auth.iter().all(|it| *it == AuthMethod::Digest))
