@@ -57,7 +57,11 @@ declare namespace Api {
   }
   interface Call {
     id: string; from: string; to: string; trunk: Maybe<string>; gateway: Maybe<string>; direction: string; state: string;
-    node: Maybe<number>; started_at: string; answered_at: Maybe<string>;
+    node: Maybe<number>; started_at: string; answered_at: Maybe<string>; recording: Maybe<"on" | "paused">;
+  }
+  interface Queue {
+    flow: string; trunk: Maybe<string>; step: number; waiting: number; ringing: number; longest_wait_ms: number;
+    calls: string[];
   }
   interface Attempt { target: string; gateway: Maybe<string>; status: Maybe<number>; started_at: string }
   interface Cdr {

@@ -6,7 +6,7 @@ import { stepsControl } from "./steps.js";
 import { shown } from "./values.js";
 
 /** Lists whose items may have commas. */
-const BY_LINE = ["targets", "hours", "holidays", "servers"];
+const BY_LINE = ["targets", "hours", "holidays", "servers", "siprec"];
 
 /**
  * @param {Api.Field} field
@@ -43,7 +43,10 @@ export function control(field, value, usual, set) {
 export function advice({ input, choices, key }, usual) {
   if (input === "map") return "One `name = value` on each line.";
   if (input === "json" && key !== "steps") return "As JSON.";
-  if (key === "delivery" || key === "failover") return "One on each line: a number such as `+31612345678`, `account:1`, or a SIP address.";
+  if (key === "steps") return "A queue takes one `name = value` on each line, and needs only `targets`.";
+  if (key === "delivery" || key === "failover") {
+    return "One on each line: a number such as `+31612345678`, `account:1`, a SIP address, `stream:wss://HOST/PATH` for a voice bot, or `lookup:https://HOST/PATH` for routing by HTTP.";
+  }
   if (input !== "texts" || choices.length) return "";
   return Array.isArray(usual) && usual.length ? "One on each line, or `none`." : "One on each line.";
 }

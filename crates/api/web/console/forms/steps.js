@@ -7,11 +7,18 @@ import { select } from "../parts/input.js";
 const STEPS = {
   play: ["Play a prompt", "welcome.wav"],
   gather: ["Wait for digits", "1 = account:1\n2 = number:+31207654321\ndefault = again"],
-  connect: ["Connect", "account:1, number:+31207654321"],
+  connect: ["Connect", "account:1, number:+31207654321, stream:wss://HOST/PATH, lookup:https://HOST/PATH"],
+  queue: [
+    "Wait in a queue",
+    "targets = account:1, account:2\nring = 20s\nmusic = hold.wav\nannounce = wait.wav\nevery = 30s\nretry = 5s\nmax_wait = 10m\noverflow = number:+31207654321",
+  ],
   hangup: ["Hang up", "486"],
   answer: ["Answer"],
   fallout: ["Hand back"],
 };
+
+/** In a list with a URL, which may have commas: a comma separates only before a space or another target. */
+const BETWEEN_URLS = /\n|,(?=\s|$|(?:account|sips?|srv|flow|number|trunk|stream|lookup):)/;
 
 /** @type {(steps: Record<string, unknown>[], set: (value: unknown) => void) => HTMLElement} */
 export function stepsControl(steps, set) {
@@ -47,11 +54,17 @@ export function stepsControl(steps, set) {
   return fill(group, rows, add);
 }
 
-/** @type {(value: unknown) => string} */
-function toText(value) {
+/** @param {unknown} value */
+const isTable = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
+
+/**
+ * A table within a table has lines such as `overflow.ring = 20s`.
+ * @type {(value: unknown, above?: string) => string}
+ */
+function toText(value, above = "") {
   if (Array.isArray(value)) return value.join(", ");
   if (typeof value !== "object" || value === null) return String(value);
-  return Object.entries(value).map(([key, it]) => `${key} = ${toText(it)}`).join("\n");
+  return Object.entries(value).map(([key, it]) => (isTable(it) ? toText(it, `${key}.`) : `${above}${key} = ${toText(it)}`)).join("\n");
 }
 
 /** @type {(step: string, text: string) => unknown} */
@@ -59,11 +72,23 @@ function fromText(step, text) {
   /** @type {(key: string, it: string) => unknown} */
   const one = (key, it) => {
     if (["hangup", "digits"].includes(key) && /^\d+$/.test(it)) return Number(it);
-    return key === "targets" || /[,\n]/.test(it) ? it.split(/[,\n]/).map((part) => part.trim()).filter(Boolean) : it;
+    if (["music", "announce"].includes(key)) return it;
+    const separator = /\b(stream|lookup):/.test(it) ? BETWEEN_URLS : /[,\n]/;
+    return key === "targets" || separator.test(it) ? it.split(separator).map((part) => part.trim()).filter(Boolean) : it;
   };
   if (step === "play") return text;
   if (!text) return {};
-  if (step !== "gather" && !/^\w+\s*=/.test(text)) return one(step, text);
-  const pairs = text.split("\n").filter((it) => it.trim()).map((it) => it.trim().split(/\s*=\s*(.*)/));
-  return Object.fromEntries(pairs.map(([key, it]) => [key, one(key, it ?? "")]));
+  if (step !== "gather" && !/^[\w.]+\s*=/m.test(text)) return step === "queue" ? { targets: one("targets", text) } : one(step, text);
+  /** @type {Map<string, unknown>} */
+  const table = new Map();
+  for (const line of text.split("\n").filter((it) => it.trim())) {
+    const [name, it = ""] = line.trim().split(/\s*=\s*(.*)/);
+    const [, key, inner] = /^([^.]+)\.(targets|ring)$/.exec(name) ?? [];
+    if (!inner) table.set(name, one(name, it));
+    else {
+      const before = table.get(key);
+      table.set(key, Object.assign({}, isTable(before) ? before : { targets: before }, { [inner]: one(inner, it) }));
+    }
+  }
+  return Object.fromEntries(table);
 }

@@ -39,3 +39,6 @@ export function callButtons({ id, from, to, state }) {
   }), "risky");
   return [state === "answered" && transfer, hangUp];
 }
+
+/** @param {Api.Call} call */
+export const recordingBadge = ({ recording }) => recording && (recording === "on" ? badge("Recording", "note") : badge("Recording paused"));

@@ -1,14 +1,18 @@
 // One call, in progress or past, with its SIP messages.
 
-import { find, isProvider } from "../lib/api.js";
-import { badge, card, el, facts, heading, link, notice, path } from "../lib/dom.js";
-import { downloadButton } from "../lib/files.js";
+import { find, isProvider, may, request, send } from "../lib/api.js";
+import { badge, button, card, el, facts, fill, heading, link, notice, path } from "../lib/dom.js";
+import { downloadButton, save } from "../lib/files.js";
 import { duration, figure, money, time } from "../lib/format.js";
-import { DIRECTIONS, callButtons, result } from "../parts/call-parts.js";
+import { DIRECTIONS, callButtons, recordingBadge, result } from "../parts/call-parts.js";
+import { action } from "../parts/dialog.js";
 import { ladder } from "../parts/ladder.js";
 import { named } from "../parts/resources.js";
-import { empty, section } from "../parts/section.js";
+import { empty, failure, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
+
+/** An event for a part that the recording lacks, in seconds. */
+const GAP = /^recording-gap:(\d+\.\d+)-(\d+\.\d+)$/;
 
 /** @param {Page} page */
 export default async function view(page) {
@@ -25,7 +29,7 @@ export default async function view(page) {
   const state = () => (record ? Promise.resolve(record) : current(id));
   return [
     heading(`${call.from || "anonymous"} → ${call.to}`, `${DIRECTIONS[call.direction]} call ${id}`, pcap),
-    section(page, state, (it) => it && ("seq" in it ? past(it) : inProgress(it)), live ? 2000 : undefined),
+    section(page, state, (it) => it && ("seq" in it ? past(it, page) : inProgress(it)), live ? 2000 : undefined),
     card("SIP messages", section(page, () => find(path`trace/${id}`), messages, live ? 5000 : undefined)),
   ];
 }
@@ -37,16 +41,80 @@ const current = async (id) => (await find(path`calls/${id}`)) ?? find(path`cdrs/
 function inProgress(call) {
   const details = facts([
     ["State", badge(call.state, call.state === "answered" ? "good" : "note")],
+    ["Recording", call.recording ? recordingBadge(call) : "off"],
     ["Started", time(call.started_at)],
     ["Answered", time(call.answered_at)],
     ["Trunk", named("trunks", call.trunk)],
     ["Carrier", isProvider() && named("gateways", call.gateway)],
   ]);
-  return card("In progress", details, callButtons(call));
+  const media = call.state === "answered" && may("operate") && el("div", { class: "actions" }, mediaButtons(call));
+  return card("In progress", [details, media], callButtons(call));
 }
 
-/** @param {Api.Cdr} it */
-function past(it) {
+/** @param {Api.Call} call */
+function mediaButtons({ id, from, to, recording }) {
+  /** @type {(label: string, address: string, done: string, fixed: object, inputs?: import("../parts/input.js").Input[]) => HTMLElement} */
+  const order = (label, address, done, fixed, inputs) =>
+    action(label, () => ({
+      title: label,
+      text: el("p", {}, `The call from ${from || "anonymous"} to ${to}.`),
+      inputs,
+      done,
+      submit: (values) => send("POST", path`calls/${id}/${address}`, { body: { ...fixed, ...values } }),
+    }));
+  /** @type {import("../parts/input.js").Input} */
+  const leg = { key: "leg", label: "To whom", choices: [["caller", "The caller"], ["callee", "The callee"]] };
+  return [
+    !recording && order("Start recording", "recording", "The recording is starting.", { action: "start" }),
+    recording === "on" && order("Pause recording", "recording", "The recording is pausing.", { action: "pause" }),
+    recording === "paused" && order("Resume recording", "recording", "The recording is resuming.", { action: "resume" }),
+    order("Play a prompt", "play", "The prompt is starting.", {}, [{ key: "prompt", label: "Prompt", required: true, placeholder: "welcome.wav" }, leg]),
+    order("Send digits", "digits", "The digits are being sent.", {}, [{ key: "digits", label: "Digits", required: true, placeholder: "12#" }, { ...leg, value: "callee" }]),
+    order("Start a stream", "stream", "The stream is starting.", { action: "start" }, [
+      { key: "url", label: "WebSocket URL", required: true, placeholder: "wss://HOST/PATH", help: "It gets the call's audio." },
+    ]),
+    order("Stop the stream", "stream", "The stream is stopping.", { action: "stop" }),
+  ];
+}
+
+/**
+ * Each fetch of a recording is audited, so it takes a click.
+ * @type {(id: string, page: Page) => HTMLElement}
+ */
+function player(id, { signal }) {
+  const problem = el("div");
+  const play = button("Play recording", () => {
+    play.disabled = true;
+    fill(problem);
+    load().catch((error) => {
+      fill(problem, failure(error.status === 404 ? "The recording is not available. If the call has just ended, try again in a moment." : error));
+      play.disabled = false;
+      play.focus();
+    });
+  });
+  const controls = el("div", { class: "actions" }, play);
+  async function load() {
+    const file = await (await request("GET", path`recordings/${id}`, { signal })).blob();
+    if (signal.aborted) return;
+    const src = URL.createObjectURL(file);
+    signal.addEventListener("abort", () => URL.revokeObjectURL(src));
+    const onerror = () => fill(problem, failure("This browser can't play the recording here. Save it, and open the file."));
+    const audio = el("audio", { controls: true, autoplay: true, src, "aria-label": "Recording of the call", onerror });
+    fill(controls, audio, button("Save recording", () => save(`${id}.${file.type.includes("ogg") ? "ogg" : "wav"}`, file)));
+    audio.focus();
+  }
+  return el("div", { class: "stack" }, controls, problem);
+}
+
+/** @param {string} event */
+function gap(event) {
+  const [from, to] = (GAP.exec(event) ?? []).slice(1).map((it) => Math.round(1000 * Number(it)));
+  const clock = (/** @type {number} */ ms) => `${duration(Math.floor(ms / 1000))}.${String(ms % 1000).padStart(3, "0")}`;
+  return `${clock(from)} to ${clock(to)} (${(to - from) / 1000}\u00a0s)`;
+}
+
+/** @type {(it: Api.Cdr, page: Page) => Child} */
+function past(it, page) {
   const summary = facts([
     ["Result", [result(it.sip_status), ` ${it.reason}`]],
     ["Started", time(it.started_at)],
@@ -54,7 +122,8 @@ function past(it) {
     ["Trunk", named("trunks", it.trunk)],
     ["Carrier", isProvider() && named("gateways", it.gateway)],
     ["Linked call", it.linked_id && link(it.linked_id, path`records/${it.linked_id}`)],
-    ["Events", it.events.join(", ")],
+    ["Events", it.events.filter((event) => !GAP.test(event)).join(", ")],
+    ["Recording gaps", it.events.filter((event) => GAP.test(event)).map(gap).join("\n")],
   ]);
   const figures = facts([
     ["Destination", it.destination],
@@ -74,6 +143,7 @@ function past(it) {
   return [
     it.warnings.map((text) => notice("note", text)),
     el("div", { class: "columns" }, card("Summary", summary), card("Price and quality", figures)),
+    it.events.includes("recorded") && card("Recording", player(it.id, page)),
     it.attempts.length > 1 && card("Attempts", attempts),
   ];
 }

@@ -1,12 +1,15 @@
-// The calls in progress.
+// The calls in progress, and the queues.
 
 import { overview } from "../app/status.js";
-import { get, isProvider, may, now } from "../lib/api.js";
-import { badge, el, heading, link, path } from "../lib/dom.js";
+import { find, get, isProvider, may, now, send } from "../lib/api.js";
+import { badge, card, el, heading, link, path } from "../lib/dom.js";
 import { duration, figure } from "../lib/format.js";
-import { DIRECTIONS, callButtons } from "../parts/call-parts.js";
+import { DIRECTIONS, callButtons, recordingBadge } from "../parts/call-parts.js";
+import { action } from "../parts/dialog.js";
 import { PAGE_ROWS, filters, list } from "../parts/list.js";
 import { named } from "../parts/resources.js";
+import { section } from "../parts/section.js";
+import { table } from "../parts/table.js";
 
 /** @param {Page} page */
 export default function view(page) {
@@ -25,7 +28,7 @@ export default function view(page) {
     return { items: rows, next: found.next };
   }
   return [
-    heading("Live calls", count),
+    heading("Live calls", count, may("operate") && placeButton(trunk)),
     filters(page, [{ key: "number", label: "Number", type: "search" }, { key: "trunk", label: "Trunk", names: "trunks" }]),
     list(page, {
       name: "Live calls",
@@ -35,7 +38,7 @@ export default function view(page) {
       columns: [
         ["From", (it) => it.from || "anonymous", "wide"],
         ["To", (it) => link(it.to, path`calls/${it.id}`)],
-        ["State", (it) => (it.state === "answered" ? badge("Answered", "good") : badge("Ringing", "note"))],
+        ["State", (it) => [it.state === "answered" ? badge("Answered", "good") : badge("Ringing", "note"), " ", recordingBadge(it)]],
         ["For", (it) => duration(it.seconds), "number"],
         ["Direction", (it) => DIRECTIONS[it.direction], "wide"],
         ["Trunk", (it) => named("trunks", it.trunk), "wide"],
@@ -44,5 +47,38 @@ export default function view(page) {
         may("operate") && ["", callButtons, "wide"],
       ],
     }),
+    section(page, () => find("queues"), queues, 2000),
   ];
 }
+
+/** @param {Maybe<Api.Queue[]>} all */
+function queues(all) {
+  if (!all?.length) return null;
+  return card("Queues", table("Queues", all, [
+    ["Flow", (it) => it.flow],
+    ["Step", (it) => it.step, "number wide"],
+    ["Trunk", (it) => named("trunks", it.trunk), "wide"],
+    ["Waiting", (it) => figure(it.waiting), "number"],
+    ["Ringing", (it) => figure(it.ringing), "number"],
+    ["Longest wait", (it) => duration(it.longest_wait_ms / 1000), "number"],
+    ["First in line", (it) => it.calls[0] && link(it.calls[0], path`calls/${it.calls[0]}`), "wide"],
+  ]));
+}
+
+/** @param {string | undefined} trunk */
+const placeButton = (trunk) =>
+  action("Place a call", () => {
+    // One key for each dialog, so that a second try places no second call. Without HTTPS there is no randomUUID.
+    const key = Array.from(crypto.getRandomValues(new Uint8Array(16)), (it) => it.toString(16).padStart(2, "0")).join("");
+    return {
+      title: "Place a call",
+      verb: "Call",
+      inputs: [
+        { key: "trunk", label: "Trunk", names: "trunks", value: trunk, required: true },
+        { key: "from", label: "From", required: true, help: "A target, such as `account:1`." },
+        { key: "to", label: "To", required: true, help: "A target, such as `number:+31207654321` or `stream:wss://HOST/PATH`." },
+      ],
+      done: "The call is being placed.",
+      submit: (body) => send("POST", "calls", { body, headers: { "Idempotency-Key": key } }),
+    };
+  }, "primary");
