@@ -169,6 +169,7 @@ fn name(command: &Command, phase: &str) -> String {
         Change::Transfers(_) => "transfers",
         Change::Replace(_) => "replace",
         Change::Proof(_) => "proof",
+        Change::Services(_) => "services",
     };
     format!("{phase}+{change}")
 }

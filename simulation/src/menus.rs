@@ -124,7 +124,7 @@ fn place(sound: &Sound) -> Duration {
         Sound::Prompt { from, .. } => PROMPT + (*from).min(PROMPT),
         Sound::Silence => PROMPT * 2,
         // The caller has pressed the key, and a callee is being dialled.
-        Sound::Ringing => PROMPT * 2 + KEY,
+        Sound::Ringing | Sound::Music { .. } => PROMPT * 2 + KEY,
     }
 }
 

@@ -43,7 +43,11 @@ struct Sessions {
     by_id: BTreeMap<RelayId, (RelaySession, RelayEntry)>,
     events: Vec<RelayEvent>,
     playbacks: BTreeMap<RelayId, Playback>,
+    /// The time at which each voice bot closes.
+    bots: BTreeMap<(RelayId, u16), Instant>,
 }
+
+const BOT: std::time::Duration = std::time::Duration::from_secs(3);
 
 fn lock(sessions: &Mutex<Sessions>) -> MutexGuard<'_, Sessions> {
     sessions.lock().expect("no holder of this lock panics")
@@ -92,13 +96,13 @@ impl MemoryRelay {
                     noticed.push(RelayEvent::Digit { id: *id, digit: '1' });
                     Some(now + KEY)
                 }
-                Sound::Ringing => None,
+                Sound::Ringing | Sound::Music { .. } => None,
             };
         }
         noticed
     }
 
-    fn attach(&self, id: RelayId, entry: &RelayEntry) -> io::Result<()> {
+    fn bind(&self, id: RelayId, entry: &RelayEntry) -> io::Result<()> {
         for (side, component, at) in ports(entry) {
             let (wire, clock, sessions) = (self.wire.clone(), self.clock.clone(), self.sessions.clone());
             let life = self.life.clone();
@@ -140,7 +144,7 @@ impl Relay for MemoryRelay {
         if let Some((_, old)) = known {
             self.detach(&old);
         }
-        self.attach(id, &entry)?;
+        self.bind(id, &entry)?;
         let session = RelaySession::new(self.clock.now(), id, entry.clone());
         lock(&self.sessions).by_id.insert(id, (session, entry));
         Ok(())
@@ -191,16 +195,31 @@ impl Relay for MemoryRelay {
         self.prompts.begin(entry.tap.call, &speech);
         let takes = match &speech.sound {
             Sound::Prompt { from, .. } => PROMPT.saturating_sub(*from),
-            Sound::Silence | Sound::Ringing => KEY,
+            Sound::Silence | Sound::Ringing | Sound::Music { .. } => KEY,
         };
         sessions.playbacks.insert(id, Playback { speech, due: Some(now + takes) });
     }
 
     fn press(&self, id: RelayId, side: RelaySide, digit: char, ms: u16) {
         if let Some((session, _)) = lock(&self.sessions).by_id.get_mut(&id) {
-            session.press(side, digit, ms);
+            session.press(self.clock.now(), side, digit, ms);
         }
     }
+
+    // Generated audio is not simulated. A voice bot closes its stream after `BOT`.
+    fn send_digit(&self, _: RelayId, _: RelaySide, _: char, _: u16) {}
+
+    fn attach(&self, id: RelayId, number: u16, attachment: Option<&env::Attachment>) {
+        let (now, mut sessions) = (self.clock.now(), lock(&self.sessions));
+        match attachment {
+            Some(env::Attachment::Stream(stream)) if stream.is_two_way => {
+                _ = sessions.bots.entry((id, number)).or_insert(now + BOT)
+            }
+            _ => _ = sessions.bots.remove(&(id, number)),
+        }
+    }
+
+    fn set_paused(&self, _: RelayId, _: bool) {}
 
     fn poll_events(&self, events: &mut Vec<RelayEvent>) {
         let now = self.clock.now();
@@ -211,6 +230,12 @@ impl Relay for MemoryRelay {
             noticed.extend(std::iter::from_fn(|| session.poll_event()));
         }
         noticed.extend(self.playback_events(now, &mut sessions));
+        let closed = sessions.bots.extract_if(.., |_, at| now >= *at);
+        noticed.extend(closed.map(|((id, number), _)| RelayEvent::Attachment {
+            id,
+            number,
+            event: env::AttachmentEvent::Closed,
+        }));
         events.extend(noticed);
     }
 

@@ -12,10 +12,10 @@ use tests::source::{self, Source};
 /// The layer of each crate; a crate may name crates of lower layers only.
 const LAYERS: &[(u8, &[&str])] = &[
     (0, &["machine", "env", "syscall"]),
-    (1, &["auth", "passport", "sip", "sdp"]),
+    (1, &["auth", "codec", "passport", "sip", "sdp"]),
     (2, &["transaction", "dialog", "media", "trunk", "peer"]),
     (3, &["call"]),
-    (4, &["cluster", "transport", "config", "import", "trace"]),
+    (4, &["attachments", "cluster", "transport", "config", "import", "trace"]),
     (5, &["node"]),
     (6, &["acme", "api", "sinks", "simulation"]),
     (7, &["banyan", "tests", "xtask"]),
@@ -28,8 +28,20 @@ const SAME_LAYER: &[(&str, &str)] = &[
 ];
 
 /// Crates of layers 0 to 3 that touch nothing: no sockets, files, threads, clocks, chance, locks, async.
-const PURE: &[&str] =
-    &["machine", "env", "auth", "passport", "sip", "sdp", "transaction", "dialog", "media", "trunk", "call"];
+const PURE: &[&str] = &[
+    "machine",
+    "env",
+    "auth",
+    "codec",
+    "passport",
+    "sip",
+    "sdp",
+    "transaction",
+    "dialog",
+    "media",
+    "trunk",
+    "call",
+];
 
 /// Words that betray a system call, a clock, chance, a lock or an order that differs from run to run.
 const IMPURE: &[&str] = &[

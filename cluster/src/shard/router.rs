@@ -112,7 +112,7 @@ impl Router {
             way.is_emergency = false;
         }
         way.is_blocked = !way.is_emergency
-            && !matches!(&command, CallCommand::Change(change) if !matches!(change, Change::Attempt(_) | Change::Replace(_) | Change::Proof(_)));
+            && !matches!(&command, CallCommand::Change(change) if !matches!(change, Change::Attempt(_)) && !change.concerns_all_nodes());
         way.is_pressing |= is_end(&command) && urgency == Urgency::Urgent;
         let member = self.members.get(&way.group);
         let urgency = if member.is_some() && !way.is_pressing { Urgency::Soon } else { urgency };

@@ -275,7 +275,9 @@ fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
     }
     match change {
         Change::Attempt(attempt) => takes_nothing_new(record, attempt),
-        Change::Replace(_) | Change::Proof(_) => false,
+        Change::Replace(_) | Change::Proof(_) | Change::Ivr(_) | Change::Services(_) => {
+            !change.concerns_all_nodes()
+        }
         // These two are reported to the main group as events.
         Change::Confirm(_) | Change::End(_) => true,
         Change::Progress(_)
@@ -285,7 +287,6 @@ fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
         | Change::Advance(..)
         | Change::Rehome(_)
         | Change::Mark(_)
-        | Change::Ivr(_)
         | Change::Tagged(_)
         | Change::Identified(_)
         | Change::Moved(..)

@@ -1,5 +1,6 @@
 //! The table of live calls.
 
+use super::queues::Queues;
 use std::sync::Arc;
 
 use call::{CallId, CallRecord};
@@ -18,6 +19,7 @@ pub(super) struct Calls {
     call_counts: LiveCallCounts,
     /// The number of calls from each number, without its plus, to each trunk.
     callers: OrdMap<(SmolStr, Name), u32>,
+    queues: Queues,
     digest: u64,
 }
 
@@ -36,6 +38,10 @@ impl Calls {
 
     pub(super) fn call_counts(&self) -> &LiveCallCounts {
         &self.call_counts
+    }
+
+    pub(super) fn queues(&self) -> &Queues {
+        &self.queues
     }
 
     /// The sum of the digests of the records.
@@ -65,7 +71,9 @@ impl Calls {
         let record = self.records.get_mut(&id)?;
         let before = digest::of_call(record);
         let (home, was_answered) = (record.home, LiveCall::Full(record).answered_at().is_some());
+        self.queues.remove(record);
         change(Arc::make_mut(record));
+        self.queues.add(record);
         self.call_counts.update(LiveCall::Full(record), home, was_answered);
         self.digest = self.digest.wrapping_sub(before).wrapping_add(digest::of_call(record));
         Some(record)
@@ -102,11 +110,14 @@ impl Calls {
     pub(super) fn is_consistent(&self) -> bool {
         let mut again = Calls::default();
         self.live().iter().for_each(|call| again.count(call));
-        again.call_counts == self.call_counts && again.callers == self.callers
+        again.call_counts == self.call_counts && again.callers == self.callers && again.queues == self.queues
     }
 
     fn count(&mut self, call: LiveCall<'_>) {
         self.call_counts.add(call);
+        if let LiveCall::Full(record) = call {
+            self.queues.add(record);
+        }
         if let Some(key) = caller_and_callee(call) {
             *self.callers.entry(key).or_default() += 1;
         }
@@ -114,6 +125,9 @@ impl Calls {
 
     fn uncount(&mut self, call: LiveCall<'_>) {
         self.call_counts.remove(call);
+        if let LiveCall::Full(record) = call {
+            self.queues.remove(record);
+        }
         let Some(key) = caller_and_callee(call) else { return };
         match self.callers.get_mut(&key) {
             Some(count @ 2..) => *count -= 1,

@@ -81,6 +81,14 @@ pub(super) fn of_call(record: &CallRecord) -> u64 {
         let place = u64::from(ivr.step) << 32 | u64::from(ivr.tries) << 16 | u64::from(ivr.flows) << 1;
         mixer.number(place | u64::from(ivr.connecting));
         mixer.number(ivr.since.0);
+        ivr.queue.iter().for_each(|place| mixer.number(place.since.0));
+    }
+    if let Some(services) = &record.services {
+        mixer.number(
+            services.orders.last().map_or(0, |it| it.id)
+                ^ (services.events.len() as u64) << 1
+                ^ u64::from(services.is_paused),
+        );
     }
     match &record.phase {
         Phase::Ringing { early, cancelled } => {

@@ -1,5 +1,5 @@
 //! INVITEs that were decided: a retransmission finds its call, a merged copy is known as one (RFC 3261
-//! §8.2.2.2), on any node. Kept while the call lives and 64·T1 longer.
+//! §8.2.2.2), on any node. Kept while the call lives and 64·T1 longer; that of a placed call for a day, as its idempotency key.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -27,6 +27,8 @@ pub(super) struct Invites {
     decided: OrdMap<u128, Decided>,
     /// When the finished ones are forgotten, in that order.
     leaving: VecDeque<(ClusterTime, u128)>,
+    /// The same for placed calls.
+    placed: VecDeque<(ClusterTime, u128)>,
 }
 
 impl Invites {
@@ -47,6 +49,10 @@ impl Invites {
         })
     }
 
+    pub(super) fn call(&self, key: &InviteKey) -> Option<CallId> {
+        self.decided.get(&key.dialog).map(|it| it.call)
+    }
+
     /// Notes a decision.
     pub(super) fn decide(&mut self, key: &InviteKey, call: CallId, limited: Option<Limited>) {
         let decided = Decided { branch: key.branch, call, limited, refused: None };
@@ -62,7 +68,10 @@ impl Invites {
         if let Some(decided) = self.decided.get_mut(&key.dialog) {
             decided.refused = refused;
         }
-        self.leaving.push_back((now + LINGER, key.dialog));
+        match key.branch {
+            InviteKey::PLACED => self.placed.push_back((now + PLACED, key.dialog)),
+            _ => self.leaving.push_back((now + LINGER, key.dialog)),
+        }
     }
 
     /// Its caller is asked for other credentials, and so is each copy.
@@ -73,21 +82,28 @@ impl Invites {
 
     /// Forgets what is due.
     pub(super) fn forget(&mut self, now: ClusterTime) {
-        while let Some((_, dialog)) = self.leaving.pop_front_if(|(at, _)| *at <= now) {
+        let is_due = |(at, _): &mut (ClusterTime, u128)| *at <= now;
+        while let Some((_, dialog)) =
+            self.leaving.pop_front_if(is_due).or_else(|| self.placed.pop_front_if(is_due))
+        {
             self.decided.remove(&dialog);
         }
     }
 
     /// The finished ones, for a snapshot; those of live calls follow from their records.
     pub(super) fn into_finished(self) -> impl Iterator<Item = (ClusterTime, u128, Decided)> {
-        let Invites { decided, leaving } = self;
-        leaving.into_iter().filter_map(move |(at, dialog)| Some((at, dialog, decided.get(&dialog)?.clone())))
+        let Invites { decided, leaving, placed } = self;
+        leaving
+            .into_iter()
+            .chain(placed)
+            .filter_map(move |(at, dialog)| Some((at, dialog, decided.get(&dialog)?.clone())))
     }
 
     /// Takes a finished one from a snapshot.
     pub(super) fn restore(&mut self, at: ClusterTime, dialog: u128, decided: Decided) {
+        let queue = if decided.branch == InviteKey::PLACED { &mut self.placed } else { &mut self.leaving };
+        queue.push_back((at, dialog));
         self.decided.insert(dialog, decided);
-        self.leaving.push_back((at, dialog));
     }
 
     /// The number of INVITEs that are remembered.
@@ -98,6 +114,7 @@ impl Invites {
 
 /// A policy refusal with this status counts as a challenge too: a copy that could now be admitted is challenged.
 const CHALLENGED: u16 = 407;
+const PLACED: Duration = Duration::from_secs(86_400);
 /// 64·T1 (RFC 3261 §17.1.1.1): no retransmission comes later.
 const LINGER: Duration = Duration::from_secs(32);
 

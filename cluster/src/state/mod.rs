@@ -25,6 +25,7 @@ mod pins;
 mod placement;
 mod prompts;
 mod quality;
+mod queues;
 mod roster;
 mod shards;
 mod sinks;
@@ -287,6 +288,29 @@ impl State {
             call::Outcome::Duplicate(call) => Some(call),
             _ => None,
         }
+    }
+
+    /// The call of an INVITE that was decided, admitted or not.
+    pub fn decided(&self, key: &InviteKey) -> Option<CallId> {
+        self.invites.call(key)
+    }
+
+    /// The callers in queues whose turn has come.
+    pub fn queue_turns(&self) -> Vec<CallId> {
+        let free = |scope: &Scope| {
+            Some((slots::limit(&self.resources, scope)? as usize).saturating_sub(self.slots.used(scope)))
+        };
+        self.calls.queues().turns(free)
+    }
+
+    /// The records of all callers in queues, the longest wait first.
+    pub fn queued(&self) -> Vec<Arc<CallRecord>> {
+        self.calls
+            .queues()
+            .callers()
+            .iter()
+            .filter_map(|call| self.calls.records().get(call).cloned())
+            .collect()
     }
 
     /// Whether this exact INVITE was already admitted or refused.

@@ -84,6 +84,12 @@ impl Step<'_> {
         if grants == Grants::Count { self.state.shards.lent(scope) } else { 0 }
     }
 
+    /// The channels of a scope that are kept for the callers in queues before this call.
+    fn kept(&self, scope: &Scope, record: Option<&CallRecord>) -> u32 {
+        let limit = || slots::limit(&self.state.resources, scope).unwrap_or(0) as usize;
+        self.state.calls.queues().ahead(scope, record, limit)
+    }
+
     /// Decides it.
     pub(super) fn run(&mut self, epoch: Epoch, command: &CallCommand) -> call::Outcome {
         let mut holds = self.state.holds(self.node, self.home, epoch);
@@ -247,10 +253,9 @@ impl Step<'_> {
         for (at, target) in admit.plan.targets.iter().enumerate().skip(usize::from(from)) {
             let Ok(at) = u16::try_from(at) else { break };
             let wanted = call::slots_for(&admit.plan, at);
-            let full = self
-                .state
-                .slots
-                .first_full(&self.state.resources, &wanted, held, |scope| self.lent(scope, grants));
+            let full = self.state.slots.first_full(&self.state.resources, &wanted, held, |scope| {
+                self.lent(scope, grants) + self.kept(scope, record)
+            });
             let full = full.map(|(slot, limit)| slot_limited(slot, limit));
             // A call that a trunk forwards counts in its windows, too.
             let attempts = record.map_or(&[][..], |record| &record.attempts);
@@ -305,6 +310,12 @@ impl Step<'_> {
             }
             Change::Replace(replacement) => {
                 let released = record.slots_released_by(replacement.side, &replacement.transfers);
+                self.state.slots.release(self.call, &released);
+                self.update(change, None);
+                call::Outcome::Done
+            }
+            Change::Ivr(ivr) => {
+                let released = record.slots_released_in(ivr);
                 self.state.slots.release(self.call, &released);
                 self.update(change, None);
                 call::Outcome::Done

@@ -48,7 +48,7 @@ frozen! { Plan = trunk::Plan {
 frozen! { Target = trunk::Target {
     party: Party, uri: String, host: Host, port: Option<u16>, transport: Transport, slots: Vec<Slot>, is_failover: bool,
     registered: Option<Registration>, redirected | forwarded: Redirect
-} + forwards }
+} + forwards, service, headers }
 
 frozen! { Registration = trunk::Registration { route: Vec<String>, user: String } }
 
@@ -103,7 +103,7 @@ frozen! { Rehome = call::Rehome { local: SocketAddr, ports: Option<Ports> } }
 
 frozen! { IvrState = call::IvrState {
     flow: Name, owner: Name, step: u16, typed: String, tries: u8, flows: u8, connecting: bool, since: ClusterTime
-} }
+} + queue, without_flow }
 
 frozen! { End = call::End {
     status: u16, reason: String, by: HangupBy, at: WallTime, ingress_quality: Option<LegQuality>,
@@ -114,7 +114,7 @@ frozen! { CallRecord = call::CallRecord {
     id: CallId, home: HomeId, epoch: Epoch, admit: Arc<Admit>, attempts: Vec<Tried>, attempt: u16,
     session_expires: Option<u32>, challenge: Option<Box<Challenged>>, slots: Vec<Slot>, ringing_at: Option<WallTime>,
     phase: Phase, moments: Moments, marks: Apart<Vec<Mark>>, ivr: Apart<Option<Box<call::IvrState>>>
-} + transfers, replaced_call_id }
+} + transfers, replaced_call_id, services }
 
 frozen! { Tried = call::Tried {
     target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>

@@ -231,6 +231,8 @@ pub fn target(gateway: &str) -> Target {
         redirected: None,
         forwarded: None,
         forwards: None,
+        service: None,
+        headers: None,
     }
 }
 

@@ -64,6 +64,12 @@ pub(crate) fn needed(method: &Method, path: &str) -> (Role, Reach) {
             | "/v1/way/{trunk}/{number}",
         ) => (Role::Read, Reach::Cluster),
         ("DELETE", "/v1/calls/{id}" | "/v1/registrations/{name}") | ("POST", "/v1/calls/{id}/transfer") => (Role::Operate, Reach::Own),
+        (
+            "POST",
+            "/v1/calls" | "/v1/calls/{id}/play" | "/v1/calls/{id}/digits" | "/v1/calls/{id}/recording" | "/v1/calls/{id}/stream",
+        ) => (Role::Operate, Reach::Own),
+        ("GET", "/v1/queues" | "/v1/recordings/{id}") => (Role::Read, Reach::Own),
+        ("GET", "/v1/trunks/{name}/lookup-key") => (Role::Admin, Reach::Own),
         ("GET", "/v1/prompts" | "/v1/prompts/{name}") | ("PUT", "/v1/session/password") => (Role::Read, Reach::Own),
         ("POST" | "DELETE", "/v1/prompts/{name}") => (Role::Admin, Reach::Own),
         ("POST", "/v1/balances/{tenant}" | "/v1/nodes/{name}/drain" | "/v1/nodes/{name}/resume") => {
@@ -165,8 +171,22 @@ impl Caller {
         resource
     }
 
-    /// The resources to store for a set that it sends: a tenant's keep the provider's notes.
+    /// The resources to store for a set that it sends: a tenant's keep the provider's notes. The address of a service is restricted if a
+    /// tenant has added it, whoever sends it again.
     pub(crate) fn stored(&self, mut set: Vec<Resource>, all: &Resources) -> Vec<Resource> {
+        for new in &mut set {
+            if trunk::ServiceAddress::all_of(new).is_empty() {
+                continue;
+            }
+            let mut old = all.get(new.kind(), new.name());
+            let known = old.as_mut().map(trunk::ServiceAddress::all_of).unwrap_or_default();
+            for address in trunk::ServiceAddress::all_of(new) {
+                *address.is_restricted = known
+                    .iter()
+                    .find(|it| it.text == address.text)
+                    .map_or(self.tenant.is_some(), |it| *it.is_restricted);
+            }
+        }
         for new in set.iter_mut().filter(|_| self.tenant.is_some()) {
             let old = all.get(new.kind(), new.name()).and_then(|mut old| old.note_mut()?.take());
             if let Some(note) = new.note_mut() {
@@ -299,6 +319,8 @@ pub(crate) const TENANTS_KEYS: &[&str] = &[
     "media.codecs",
     "media.dtmf",
     "media.srtp",
+    "recording.siprec",
+    "recording.siprec_mode",
     "cnam_lookup",
     "time_zone",
     "hours",

@@ -31,7 +31,7 @@ use crate::{live, members, overview, registrations};
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct EventQuery {
-    /// call, registration, health, alert: some of them, with commas; left out: all
+    /// call, registration, health, alert, control: some of them, with commas; left out: all
     kinds: Option<String>,
     /// The id of the last event that was read, as the header Last-Event-ID has it
     after: Option<String>,
@@ -74,7 +74,7 @@ pub(crate) struct AlertChange {
     alert: Alert,
 }
 
-const KINDS: [&str; 4] = ["call", "registration", "health", "alert"];
+const KINDS: [&str; 5] = ["call", "registration", "health", "alert", "control"];
 
 /// One event of the feed.
 #[derive(Clone, Debug)]
@@ -96,6 +96,8 @@ struct Feed {
     last: u64,
     kept: VecDeque<Event>,
     calls: BTreeMap<CallId, &'static str>,
+    /// The number of the last order of each call that has any.
+    orders: BTreeMap<CallId, u32>,
     registrations: BTreeMap<String, Registration>,
     /// Version counters that change when the registrations may have changed.
     bindings: Option<(u64, (u64, u64))>,
@@ -161,6 +163,21 @@ impl Feed {
             }
         }
         Next::Events(text)
+    }
+
+    /// Reports the orders that a call has decided since its last change.
+    fn push_orders(&mut self, record: &call::CallRecord) {
+        for order in record.services.iter().flat_map(|it| &it.orders) {
+            if self.orders.get(&record.id).is_none_or(|last| order.number > *last) {
+                self.orders.insert(record.id, order.number);
+                let data = crate::control::Ordered {
+                    id: record.id.to_string(),
+                    action: order.action.clone(),
+                    refusal: order.refusal.clone(),
+                };
+                self.push("control", record.admit.plan.tenant.clone(), &data);
+            }
+        }
     }
 
     /// A call is in this state now; whether that is new.
@@ -241,6 +258,14 @@ impl Events {
             feed.kept.clear();
             feed.last += 1;
             feed.calls = calls.iter().map(|call| (call.id(), live::state_of(call))).collect();
+            let last = |call: LiveCall<'_>| {
+                if let LiveCall::Full(it) = call {
+                    Some((it.id, it.services.as_ref()?.orders.last()?.number))
+                } else {
+                    None
+                }
+            };
+            feed.orders = calls.iter().filter_map(last).collect();
             (feed.alerts, feed.registrations) = (alerts, registrations);
             (feed.down, feed.bindings) = (down, Some(bindings));
         }
@@ -257,12 +282,16 @@ impl Events {
             }
         };
         match news {
-            CallChange::Changed(record) => changed(LiveCall::Full(&record)),
+            CallChange::Changed(record) => {
+                changed(LiveCall::Full(&record));
+                feed.push_orders(&record);
+            }
             CallChange::Summary(summary) => changed(LiveCall::Summary(&summary)),
             // A forwarded call has two CDRs but only one event.
             CallChange::Recorded(_, cdr) if cdr.is_forward() => {}
             CallChange::Recorded(seq, cdr) => {
                 feed.calls.remove(&cdr.id);
+                feed.orders.remove(&cdr.id);
                 let from = if cdr.facts.is_withheld() { call::Facts::WITHHELD } else { &cdr.facts.from };
                 feed.push_call(cdr.tenant.as_ref(), &ended(seq, &cdr), |_| CallEnded {
                     from: from.to_owned(),

@@ -52,6 +52,8 @@ pub(crate) struct Call {
     home: Option<String>,
     started_at: String,
     answered_at: Option<String>,
+    /// on or paused, if it is recorded
+    recording: Option<&'static str>,
     /// The slots that it holds
     slots: Vec<SlotHeld>,
 }
@@ -204,6 +206,14 @@ pub(crate) fn call(node: &NodeHandle, call: LiveCall<'_>, view: Option<&TenantVi
         home,
         started_at: call.started_at().to_rfc3339(),
         answered_at: call.answered_at().map(|at| at.to_rfc3339()),
+        recording: match call {
+            LiveCall::Full(it) => it
+                .services
+                .as_ref()
+                .filter(|it| it.is_recording())
+                .map(|it| if it.is_paused { "paused" } else { "on" }),
+            LiveCall::Summary(_) => None,
+        },
         slots: call
             .slots()
             .iter()

@@ -324,7 +324,44 @@ impl Document {
             .done();
     }
 
+    fn contact_centres(&mut self) {
+        use crate::control::{Digits, Ordered, Place, Play, Recording, Stream};
+        self.add("post", "/v1/calls", "place_call", "places a call between two targets")
+            .body::<Place>()
+            .answers::<Ordered>()
+            .done();
+        self.add("post", "/v1/calls/{id}/play", "play", "plays a prompt in a call")
+            .body::<Play>()
+            .answers::<Ordered>()
+            .done();
+        self.add("post", "/v1/calls/{id}/digits", "send_digits", "sends DTMF digits")
+            .body::<Digits>()
+            .answers::<Ordered>()
+            .done();
+        let (recording, stream) =
+            ("starts, pauses or resumes the recording of a call", "starts or stops a listen-only stream");
+        self.add("post", "/v1/calls/{id}/recording", "record", recording)
+            .body::<Recording>()
+            .answers::<Ordered>()
+            .done();
+        self.add("post", "/v1/calls/{id}/stream", "stream", stream)
+            .body::<Stream>()
+            .answers::<Ordered>()
+            .done();
+        self.add("get", "/v1/queues", "list_queues", "the queues that have callers")
+            .answers::<crate::queues::QueueList>()
+            .done();
+        self.add("get", "/v1/recordings/{id}", "get_recording", "a call's recording, as WAV or Ogg Opus")
+            .gives_file("audio/wav")
+            .done();
+        let key = "the key that signs a trunk's look-ups";
+        self.add("get", "/v1/trunks/{name}/lookup-key", "get_lookup_key", key)
+            .answers::<crate::queues::LookupKey>()
+            .done();
+    }
+
     fn calls(&mut self) {
+        self.contact_centres();
         self.add("get", "/v1/calls", "list_calls", "the live calls of the whole cluster")
             .query::<live::CallQuery>()
             .answers::<live::CallList>()

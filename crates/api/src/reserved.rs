@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use node::NodeHandle;
-use trunk::{Host, Resource, Resources, TargetSpec, Trunk};
+use trunk::{Host, Resource, Resources, ServiceAddress, TargetSpec, Trunk};
 
 /// The names, addresses and SIP ports of the cluster, as far as this node knows them.
 pub(crate) struct OwnAddresses {
@@ -68,20 +68,61 @@ pub(crate) fn refused(old: &Resource, new: &Resource, all: &Resources, own: &Own
     };
     let known = targets(old);
     targets(new).into_iter().filter(|spec| !known.contains(spec)).find_map(|spec| {
-        let (host, port) = match spec.plain() {
-            TargetSpec::Sip(it) => (it.host.clone(), it.port.unwrap_or(it.transport().default_port())),
-            TargetSpec::Srv(domain) => (Host::Name(domain.clone()), 0),
-            _ => return None,
-        };
-        let what = format!("{} {}: {spec}", new.kind(), new.name());
-        if all.gate().names_gateway(trunk, &host, port) {
-            return Some(format!(
-                "{what} is the address of a gateway; to forward calls, write `number:` and the number"
-            ));
-        }
-        own.has(trunk, &host, port)
-            .then(|| format!("{what} is an address of this cluster; write `number:` and the number"))
+        Some(format!("{} {}: {}", new.kind(), new.name(), refused_target(spec, trunk, all, own)?))
     })
+}
+
+/// Why a tenant may not send a trunk's calls to a target.
+pub(crate) fn refused_target(
+    spec: &TargetSpec,
+    trunk: &Trunk,
+    all: &Resources,
+    own: &OwnAddresses,
+) -> Option<String> {
+    let (host, port) = match spec.plain() {
+        TargetSpec::Sip(it) => (it.host.clone(), it.port.unwrap_or(it.transport().default_port())),
+        TargetSpec::Srv(domain) => (Host::Name(domain.clone()), 0),
+        _ => return None,
+    };
+    if all.gate().names_gateway(trunk, &host, port) {
+        return Some(format!(
+            "{spec} is the address of a gateway; to forward calls, write `number:` and the number"
+        ));
+    }
+    own.has(trunk, &host, port)
+        .then(|| format!("{spec} is an address of this cluster; write `number:` and the number"))
+}
+
+/// Why a tenant's service may not be at a host. Names are checked when they are resolved.
+pub(crate) fn private(node: &NodeHandle, host: Option<&Host>) -> Option<String> {
+    let address = host?.ip().filter(|it| !trunk::may_reach(*it, &node.config().tenant_networks))?;
+    Some(format!("{address} is no public address; the operator can allow it in media.tenant_networks"))
+}
+
+/// Why a tenant may not put `new` in place of `old`, if it adds a bot, a look-up or a recorder that is not public, or a recorder at
+/// a carrier.
+pub(crate) fn refused_service(
+    node: &NodeHandle,
+    old: &Resource,
+    new: &Resource,
+    all: &Resources,
+) -> Option<String> {
+    let (mut before, mut after) = (old.clone(), new.clone());
+    let known: Vec<String> = ServiceAddress::all_of(&mut before).into_iter().map(|it| it.text).collect();
+    let is_carrier = |it: &ServiceAddress<'_>| match (old, &it.host) {
+        (Resource::Trunk(trunk), Some(host)) => {
+            it.text.starts_with("sip") && all.gate().names_gateway(trunk, host, 0)
+        }
+        _ => false,
+    };
+    let why = ServiceAddress::all_of(&mut after)
+        .into_iter()
+        .filter(|it| !known.contains(&it.text))
+        .find_map(|it| {
+            private(node, it.host.as_ref())
+                .or_else(|| is_carrier(&it).then(|| format!("{} is the address of a gateway", it.text)))
+        })?;
+    Some(format!("{} {}: {why}", new.kind(), new.name()))
 }
 
 fn targets(resource: &Resource) -> Vec<&TargetSpec> {

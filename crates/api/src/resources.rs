@@ -366,8 +366,12 @@ fn check_targets(
 ) -> Result<(), Problem> {
     let own = OwnAddresses::of(node);
     let pairs = before.iter().zip(set);
-    let refused: Vec<String> =
-        pairs.filter_map(|(old, new)| reserved::refused(old.as_ref()?, new, all, &own)).collect();
+    let refused: Vec<String> = pairs
+        .filter_map(|(old, new)| {
+            let old = old.as_ref()?;
+            reserved::refused(old, new, all, &own).or_else(|| reserved::refused_service(node, old, new, all))
+        })
+        .collect();
     if refused.is_empty() { Ok(()) } else { Err(Problem::forbidden(refused.join("\n"))) }
 }
 

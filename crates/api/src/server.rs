@@ -220,7 +220,8 @@ fn app(node: NodeHandle, rule: Arc<Guard>) -> Router {
         .route("/v1/balances", get(balances::list))
         .route("/v1/usage", get(crate::usage::usage))
         .route("/v1/statements/{tenant}", get(crate::statement::statement))
-        .route("/v1/calls", get(live::calls))
+        .route("/v1/calls", get(live::calls).post(crate::control::place))
+        .merge(contact_centres())
         .route("/v1/calls/{id}", get(live::call_by_id).delete(live::hang_up))
         .route("/v1/calls/{id}/transfer", post(crate::transfer::transfer))
         .route("/v1/cdrs", get(cdrs::list))
@@ -277,6 +278,17 @@ fn app(node: NodeHandle, rule: Arc<Guard>) -> Router {
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .layer(from_fn(harden))
         .with_state(node)
+}
+
+fn contact_centres() -> Router<NodeHandle> {
+    Router::new()
+        .route("/v1/calls/{id}/play", post(crate::control::play))
+        .route("/v1/calls/{id}/digits", post(crate::control::digits))
+        .route("/v1/calls/{id}/recording", post(crate::control::recording))
+        .route("/v1/calls/{id}/stream", post(crate::control::stream))
+        .route("/v1/queues", get(crate::queues::list))
+        .route("/v1/recordings/{id}", get(crate::recordings::get))
+        .route("/v1/trunks/{name}/lookup-key", get(crate::queues::lookup_key))
 }
 
 fn forms_and_users() -> Router<NodeHandle> {
@@ -352,7 +364,7 @@ async fn harden(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
     let policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
-                  img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'; \
+                  img-src 'self' data:; media-src blob:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'; \
                   require-trusted-types-for 'script'; trusted-types 'none'";
     headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(HeaderValue::from_static(policy));
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

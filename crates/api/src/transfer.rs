@@ -1,10 +1,12 @@
 //! POST /v1/calls/{id}/transfer.
 
+use crate::control::{self, Leg};
 use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
+use axum::http::HeaderMap;
 use axum::response::Json;
-use call::{Order, Side, TransferTarget};
+use call::{Action, Order, Side, TransferTarget};
 use cluster::LiveCall;
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
@@ -19,19 +21,12 @@ use crate::problem::Problem;
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Transfer {
-    /// The number to call, as the trunk of the leaving leg would dial it. That trunk pays for the new call
+    /// The number to call, as the trunk of the leaving leg would dial it, or a target as in `delivery`. That trunk pays for the new call
     to: Option<String>,
     /// The id of another answered call of that trunk. Its far party is joined, and the trunk leaves both calls
     call: Option<String>,
     /// The leg that leaves. Default: the callee if it is a trunk, else the caller
     leg: Option<Leg>,
-}
-
-#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-enum Leg {
-    Caller,
-    Callee,
 }
 
 /// A transfer that has begun. The call's record has the result: the event `transferred`, `transfer-failed` or `transfer-refused`.
@@ -45,24 +40,34 @@ pub(crate) async fn transfer(
     State(node): State<NodeHandle>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
+    headers: HeaderMap,
     body: Bytes,
 ) -> Result<Json<Transferring>, Problem> {
     let wanted: Transfer =
         serde_json::from_slice(&body).map_err(|error| Problem::bad(format!("the body: {error}")))?;
-    let (live, is_known) = node.cluster().read(|state| (state.live(), state.version().has_numbered_fields()));
+    let live = node.cluster().read(cluster::State::live);
     let call = find(&live, &caller, &id)?;
-    if !is_known {
-        return Err(Problem::conflict(
-            "a node runs an older program, which can't transfer calls: upgrade all nodes first",
-        ));
+    let resources = node.cluster().read(|state| state.resources().clone());
+    let request = (State(node.clone()), Extension(caller.clone()), Path(id.clone()), headers);
+    let flow = if let LiveCall::Full(it) = call { it.ivr.as_ref().filter(|_| it.is_in_flow()) } else { None };
+    let owner =
+        flow.and_then(|it| resources.trunks.get(&it.owner)).filter(|it| caller.sees(it.tenant.as_ref()));
+    if let Some((owner, to)) = owner.zip(wanted.to.as_ref()) {
+        drop(control::give(&request, Action::Connect(control::target(&node, &caller, owner, to)?)).await?);
+        return Ok(Json(Transferring { id, state: "transferring" }));
     }
     let (side, transferor) = leaving(call, wanted.leg)?;
-    let resources = node.cluster().read(|state| state.resources().clone());
     let tenant = transferor.trunk().and_then(|name| resources.trunks.get(name)?.tenant.as_ref());
     if !caller.sees(tenant) {
         return Err(Problem::forbidden("only a leg of your own trunks can leave a call"));
     }
     let target = match (wanted.to, wanted.call) {
+        (Some(to), None)
+            if to.contains(':')
+                && let Some(trunk) = transferor.trunk().and_then(|it| resources.trunks.get(it)) =>
+        {
+            TransferTarget::Spec(control::target(&node, &caller, trunk, &to)?)
+        }
         (Some(to), None) => match node.plan(transferor, &to, "", &[]) {
             Some((_, Err(answer))) => {
                 return Err(Problem::conflict(format!(
@@ -88,12 +93,7 @@ pub(crate) async fn transfer(
         }
         _ => return Err(Problem::bad("give either `to` or `call`")),
     };
-    if !node.transfer(call.id(), Order { side, target }) {
-        return Err(Problem::unavailable(
-            "the node that carries the call can't be reached; try again in a moment",
-        ));
-    }
-    caller.note(&node, "transferred", "call", &id, call.tenant()).await;
+    drop(control::give(&request, Action::Transfer(Order { side, target })).await?);
     Ok(Json(Transferring { id, state: "transferring" }))
 }
 

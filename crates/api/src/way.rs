@@ -265,5 +265,5 @@ fn is_down(target: &Target, context: &Context) -> bool {
         }),
         Party::Trunk { .. } => None,
     };
-    target.flow().is_none() && context.bindings.is_down(named.unwrap_or(&at))
+    !target.is_application() && context.bindings.is_down(named.unwrap_or(&at))
 }

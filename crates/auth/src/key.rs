@@ -7,6 +7,15 @@ pub fn derive(key: &[u8], purpose: &[u8]) -> [u8; 32] {
     mac(key, &[purpose])
 }
 
+/// `t=SECONDS,v1=HEX`: HMAC-SHA256 over the time, a dot and the body, so that neither can be changed nor sent again later.
+pub fn webhook_signature(key: &[u8], seconds: i64, body: &[u8]) -> String {
+    let hex: String = mac(key, &[format!("{seconds}.").as_bytes(), body])
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
+    format!("t={seconds},v1={hex}")
+}
+
 /// A keyed sum of parts, one after another.
 pub(crate) fn mac(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key);

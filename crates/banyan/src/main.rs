@@ -28,6 +28,7 @@ mod pay;
 mod plan;
 mod prompt;
 mod rate;
+mod recordings;
 mod records;
 mod repair;
 mod report;

@@ -12,6 +12,7 @@ use crate::failure::{Failure, Result};
 /// Sets the interfaces of a node and of its floating homes.
 pub fn configure(config: &mut NodeConfig, file: &NodeFile) -> Result {
     config.local_networks.clone_from(&file.sip.local_networks);
+    config.tenant_networks.clone_from(&file.media.tenant_networks);
     for home in &file.homes {
         let network = HomeNetwork {
             advertise: home.advertised.host.as_ref().map(ToString::to_string),

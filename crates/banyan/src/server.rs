@@ -75,7 +75,8 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     // Every port first: a process that can't have them all leaves no trace in the log.
     let http = api::bind(options).map_err(|error| Failure::No(error.to_string()))?;
     config.sound = sound(file, clock.clone());
-    let mut world = world(file, clock.clone(), config.sound.clone())?;
+    crate::recordings::configure(file, &mut config)?;
+    let mut world = world(file, clock.clone(), Some(&config))?;
     let threads = threads(file, &clock)?;
     world.threads = threads.iter().map(CallThread::spawn).collect();
     let links = links(file, key.clone())?;
@@ -103,6 +104,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     signals.orders = crate::orders::start(&node, file, certificates.as_ref(), clock.clone())?;
     let _ = seat.set(node.clone());
     watch(&node, file);
+    crate::recordings::tend(&node);
     let options = sinks::Options { clock, authorities: crate::tls::system().into() };
     let traces = traces(&node, file, &options);
     let records = records(&node, file, options)?;
@@ -528,21 +530,30 @@ fn threads(file: &NodeFile, clock: &Arc<SystemClock>) -> Result<Vec<CallThread>>
 }
 
 /// The system as the node sees it.
-pub fn world(file: &NodeFile, clock: Arc<SystemClock>, sound: Option<Arc<Sound>>) -> Result<World> {
+pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfig>) -> Result<World> {
     let directory = &file.node.data_dir;
     let disk = FileDisk::open(directory)
         .map_err(|error| Failure::No(format!("node.data_dir {}: {error}", directory.display())))?;
     // One core is left to signalling.
     let threads = cores().saturating_sub(1).clamp(1, RELAY_THREADS_MAX);
-    let relay = SocketRelay::start_keeping(threads, clock.clone(), sound)
+    let relay = SocketRelay::start_keeping(threads, clock.clone(), config.and_then(|it| it.sound.clone()))
         .map_err(|error| Failure::No(format!("cannot start the media relay: {error}")))?;
     let floating: BTreeSet<IpAddr> = places(file).into_keys().collect();
     let relay = relay.with_floating(floating.clone()).with_prompts(file.prompts());
+    let (authorities, allowed) = (crate::tls::system(), &file.media.tenant_networks);
+    let services = attachments::Services::start(
+        &authorities,
+        allowed.clone(),
+        config.and_then(|it| it.recordings.clone()),
+    )
+    .map_err(|error| Failure::No(format!("cannot start the thread for streams: {error}")))?;
+    let budget = Some(file.media.transcoded_calls as usize).filter(|it| *it > 0);
+    let relay = relay.with_services(Arc::new(services)).with_codec_budget(budget);
     let mut world = World::system(clock, Arc::new(disk), Arc::new(relay));
     world.network = Arc::new(SystemNetwork::with_floating(floating));
     world.resolve = Arc::new(SystemResolve::by(file.sip.dns.clone()));
     let hosts = file.sip.stir.as_ref().map(|stir| stir.hosts.clone()).unwrap_or_default();
-    world.documents = Some(Arc::new(Web::new(&crate::tls::system(), hosts)));
+    world.documents = Some(Arc::new(Web::new(&authorities, hosts).with_tenant_networks(allowed.clone())));
     Ok(world)
 }
 

@@ -224,10 +224,18 @@ pub(crate) fn prompts(
     for item in &loaded.items {
         let Resource::Flow(flow) = &item.resource else { continue };
         for (place, step) in flow.steps.iter().enumerate() {
-            let Ok(Step::Play(file)) = Step::read(step) else { continue };
-            if let Some((severity, message)) = look(&file) {
-                let span = item.node.span_below(&["steps"], place, &["play".to_owned()]);
-                problems.add(severity, item.file, &span, message, None);
+            let Ok(step) = Step::read(step) else { continue };
+            for (keys, (severity, message)) in
+                step.prompts().into_iter().filter_map(|(keys, file)| Some((keys, look(file)?)))
+            {
+                let keys: Vec<String> = keys.iter().map(|key| (*key).to_owned()).collect();
+                problems.add(
+                    severity,
+                    item.file,
+                    &item.node.span_below(&["steps"], place, &keys),
+                    message,
+                    None,
+                );
             }
         }
     }

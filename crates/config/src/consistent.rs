@@ -17,6 +17,8 @@ pub(crate) trait Consistent {
     fn complain(&self, _v: &mut impl Visit) {}
 }
 
+impl Consistent for trunk::settings::Recording {}
+
 impl Consistent for Answers {}
 impl Consistent for Cnam {}
 impl Consistent for Destinations {}

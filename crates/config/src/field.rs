@@ -170,7 +170,7 @@ macro_rules! textual {
 
 textual!(String, PathBuf, Name, Duration, IpAddr, SocketAddr, IpNet, Host, PortRange, HostPattern);
 textual!(trunk::Zone, trunk::Hours, trunk::Holiday);
-textual!(TargetSpec, SipTarget, FalloutVia, Listen, Peer, HomePort);
+textual!(TargetSpec, SipTarget, trunk::RecorderUri, FalloutVia, Listen, Peer, HomePort);
 
 /// A value that files name by a word.
 pub(crate) struct Worded<T>(pub(crate) T);
@@ -395,6 +395,18 @@ impl Textual for TargetSpec {
 
     fn print(&self) -> String {
         self.to_string()
+    }
+}
+
+impl Textual for trunk::RecorderUri {
+    const WHAT: &'static str = "a SIP URI";
+
+    fn parse(text: &str) -> Result<Self, Complaint> {
+        Ok(trunk::RecorderUri { target: Textual::parse(text)?, is_restricted: false })
+    }
+
+    fn print(&self) -> String {
+        self.target.to_string()
     }
 }
 

@@ -37,6 +37,7 @@ mod profiles;
 mod rate_checks;
 mod rates;
 mod reader;
+pub mod recording;
 mod reference;
 mod routes;
 mod rules;

@@ -1,5 +1,6 @@
 //! The node file: what one process needs to know before it can ask the cluster anything.
 
+use crate::recording::RecordingSection;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -29,6 +30,8 @@ pub struct NodeFile {
     pub interfaces: Vec<Interface>,
     /// `[records]`.
     pub records: RecordsSection,
+    /// `[recording]`.
+    pub recording: Option<RecordingSection>,
     /// `[http]`.
     pub http: HttpSection,
     /// `[trace]`.
@@ -166,6 +169,10 @@ pub struct MediaSection {
     pub ports: PortRange,
     /// The directory of flows' audio files; absent: `prompts` in the data directory.
     pub prompts: Option<PathBuf>,
+    /// The most calls that decode or encode G.722 or Opus; 0: by the number of cores.
+    pub transcoded_calls: u32,
+    /// The private networks that tenants' bots, look-ups and recorders may be in.
+    pub tenant_networks: Vec<IpNet>,
 }
 
 /// `[cluster]`.
@@ -369,11 +376,14 @@ impl NodeFile {
                 advertise: None,
                 ports: PortRange { first: 10_000, last: 20_000 },
                 prompts: None,
+                transcoded_calls: 0,
+                tenant_networks: Vec::new(),
             },
             cluster: None,
             homes: Vec::new(),
             interfaces: Vec::new(),
             records: RecordsSection::default(),
+            recording: None,
             http: HttpSection {
                 listen: SocketAddr::new(LOOPBACK, 8080),
                 token_file: None,
@@ -435,7 +445,10 @@ impl NodeFile {
             v.field("advertise", &mut self.media.advertise);
             v.field("ports", &mut self.media.ports);
             v.field("prompts", &mut self.media.prompts);
+            v.number("transcoded_calls", &mut self.media.transcoded_calls, 0..=100_000);
+            v.field("tenant_networks", &mut self.media.tenant_networks);
         });
+        v.maybe_table("recording", &mut self.recording, RecordingSection::default, RecordingSection::visit);
         v.maybe_table("cluster", &mut self.cluster, ClusterSection::new, ClusterSection::visit);
         v.tables("home", &mut self.homes, Home::new, Home::visit);
         v.tables("interface", &mut self.interfaces, Interface::new, Interface::visit);

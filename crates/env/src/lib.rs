@@ -4,6 +4,8 @@
 //! Absent by design: any implementation. Nothing here touches the system.
 
 mod addresses;
+mod attachment;
+mod audio;
 mod clock;
 mod disk;
 mod frames;
@@ -14,6 +16,8 @@ mod speech;
 mod srtp;
 
 pub use addresses::{Addresses, HookAction, HookPhase, HookState, Keeping};
+pub use attachment::*;
+pub use audio::*;
 pub use clock::{Clock, Entropy};
 pub use disk::*;
 pub use frames::*;

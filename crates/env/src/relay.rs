@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use machine::Instant;
 
+use crate::attachment::{Attachment, AttachmentEvent};
+use crate::audio::Audio;
 use crate::speech::{Law, Speech, UploadedAudio};
 use crate::srtp::{SideKeys, SrtpMark};
 
@@ -140,6 +142,8 @@ pub struct RelayEntry {
     pub tap: Tap,
     /// The DTMF conversion; `None` if both sides use the same method and packets pass unchanged.
     pub digits: Option<Digits>,
+    /// The formats of the two sides; `None` while the stream needs no samples.
+    pub audio: Option<Box<Audio>>,
 }
 
 /// An event that the relay reports.
@@ -205,6 +209,15 @@ pub enum RelayEvent {
         digit: char,
         /// The duration in milliseconds.
         ms: u16,
+    },
+    /// A file or a stream has news.
+    Attachment {
+        /// On which stream.
+        id: RelayId,
+        /// The attachment's number.
+        number: u16,
+        /// What has happened.
+        event: AttachmentEvent,
     },
     /// During a playback, a DTMF digit was received from the side that is played to ([`Speech::to`]).
     Digit {
@@ -286,6 +299,20 @@ pub trait Relay: Send + Sync + 'static {
     /// Passes a DTMF digit of `ms` milliseconds, received from a side by SIP INFO, to the other side in that side's
     /// DTMF method. Ignored on a stream without DTMF conversion.
     fn press(&self, _id: RelayId, _side: RelaySide, _digit: char, _ms: u16) {}
+    /// Sends a DTMF digit of `ms` milliseconds to a side that has a format, as an event or a tone.
+    fn send_digit(&self, id: RelayId, to: RelaySide, digit: char, ms: u16);
+
+    /// Adds the attachment with this number, or updates a fork; `None` removes it. An unknown id is ignored.
+    fn attach(&self, id: RelayId, number: u16, attachment: Option<&Attachment>);
+
+    /// Keeps all audio from recorders, files and listeners, or ends that. It is in effect on return.
+    fn set_paused(&self, id: RelayId, is_paused: bool);
+
+    /// Whether the budget has room for one more stream that [`Audio::is_costly`].
+    fn has_codec_capacity(&self) -> bool {
+        true
+    }
+
     /// Moves the events since the last call into `events`, in order.
     fn poll_events(&self, events: &mut Vec<RelayEvent>);
     /// Sets the end of the node's lease. The relay sends nothing after `until`, even from a thread that was stalled,

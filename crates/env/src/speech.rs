@@ -12,7 +12,7 @@ pub struct Speech {
     pub number: u32,
     /// The endpoint that the player sends to, and whose DTMF is reported.
     pub to: RelaySide,
-    /// The G.711 law that this endpoint receives.
+    /// The G.711 law that this endpoint receives. If its format has another codec, the audio is encoded in that.
     pub law: Law,
     /// The payload type of the endpoint's telephone events (RFC 4733), if it sends any.
     pub events: Option<u8>,
@@ -28,7 +28,7 @@ impl Speech {
     /// The name of the audio file, if the sound is a prompt.
     pub fn file(&self) -> Option<&str> {
         match &self.sound {
-            Sound::Prompt { name, .. } => Some(name),
+            Sound::Prompt { name, .. } | Sound::Music { name, .. } => Some(name),
             Sound::Silence | Sound::Ringing => None,
         }
     }
@@ -48,6 +48,15 @@ pub enum Sound {
         /// The tenant whose uploaded prompt of this name takes precedence.
         tenant: Option<String>,
         /// The offset at which playback starts.
+        from: Duration,
+    },
+    /// An audio file that is repeated without end.
+    Music {
+        /// As for a prompt.
+        name: String,
+        /// As for a prompt.
+        tenant: Option<String>,
+        /// The time for which it has been playing.
         from: Duration,
     },
 }

@@ -27,6 +27,8 @@ pub(crate) enum Event {
     Finished { number: u32, had_audio: bool },
     /// The player received a DTMF digit.
     Digit(char),
+    /// The voice bot with this number has closed, and its audio has been played.
+    Finishing(u16),
 }
 
 /// Events in the order in which they occurred.

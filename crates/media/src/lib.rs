@@ -2,11 +2,11 @@
 //!
 //! [`RelaySession`] is the state machine of one relayed stream: it takes packets and returns verdicts, latches a peer's
 //! real address where that is allowed, detects silence, and keeps the statistics for [`Quality`]. Inside, *endpoints*
-//! (a UDP peer, the player) are connected by *links* (unchanged, or through DTMF conversion). [`PortPool`] allocates
+//! (a UDP peer, the player, the processor) are connected by *links* (unchanged, or through a conversion). [`PortPool`] allocates
 //! port pairs.
 //!
 //! Absent by design: sockets, threads and clocks (the shell has them), and rewriting of packets: sequence numbers,
-//! SSRCs and payloads pass unchanged, unless the sides use different DTMF methods.
+//! SSRCs and payloads pass unchanged, unless the sides use different codecs or DTMF methods.
 //!
 //! ```
 //! use media::Nat;
@@ -22,33 +22,34 @@ mod capture;
 mod dtmf;
 mod endpoint;
 mod events;
-mod g711;
 mod link;
 mod mos;
 mod nat;
 mod packet;
 mod ports;
+mod processor;
 mod quality;
 mod reception;
 mod resample;
 mod router;
 mod session;
 mod srtp;
+mod translation;
 mod verdict;
 mod wave;
 
 pub use capture::CapturedPacket;
+pub use codec::{decode, encode};
 pub use dtmf::converter::REPLACED_MAX;
 pub use dtmf::tones::ToneDetector;
 pub use endpoint::Prompt;
-pub use g711::{decode, encode};
 pub use mos::{codec_mos_x100, mos_x100};
 pub use nat::Nat;
 pub use packet::{Component, RtpHeader, is_rtcp, read_rtp};
 pub use ports::{Capacity, PortPair, PortPool, PortRangeError};
 pub use quality::{DirectionQuality, Quality};
 pub use reception::Reception;
-pub use session::RelaySession;
+pub use session::{RelaySession, Transmit};
 pub use srtp::{GROWTH_MAX, Receiver, Refused, Sender, Unsent};
 pub use verdict::{DropReason, Verdict};
 pub use wave::{WaveError, read_wave, write_wave};

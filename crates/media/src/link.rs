@@ -7,6 +7,7 @@ use crate::dtmf::reports::Omitted;
 use crate::endpoint::EndpointId;
 use crate::events::{Event, Events};
 use crate::packet::{Component, Packet};
+use crate::translation::Translation;
 use crate::verdict::DropReason;
 
 /// One direction between two endpoints.
@@ -17,6 +18,8 @@ pub(crate) struct Link {
     transform: Transform,
     /// A paused link carries RTCP but no RTP.
     is_paused: bool,
+    /// A cut link carries nothing: the processor ends both RTP and RTCP.
+    is_cut: bool,
 }
 
 #[derive(Debug)]
@@ -25,12 +28,14 @@ enum Transform {
     Pass,
     /// DTMF is converted from the source's method to the destination's.
     Dtmf(Box<Converter>),
+    /// G.711 is translated to the other law.
+    Law(Box<Translation>),
 }
 
 impl Link {
     /// A link that passes packets unchanged.
     pub const fn new(from: EndpointId, to: EndpointId) -> Link {
-        Link { from, to, transform: Transform::Pass, is_paused: false }
+        Link { from, to, transform: Transform::Pass, is_paused: false, is_cut: false }
     }
 
     #[inline]
@@ -52,7 +57,7 @@ impl Link {
     /// What the transform has left out of the source's stream.
     pub fn omitted(&self) -> Option<Omitted> {
         match &self.transform {
-            Transform::Pass => None,
+            Transform::Pass | Transform::Law(_) => None,
             Transform::Dtmf(converter) => converter.omitted(),
         }
     }
@@ -64,6 +69,15 @@ impl Link {
             (Some((from, to)), Transform::Dtmf(converter)) => converter.change(from, to),
             (Some((from, to)), transform) => *transform = Transform::Dtmf(Box::new(Converter::new(from, to))),
         }
+    }
+
+    /// Translates between the laws of G.711, until the DTMF methods are set again.
+    pub fn translate(&mut self, translation: Translation) {
+        self.transform = Transform::Law(Box::new(translation));
+    }
+
+    pub const fn set_cut(&mut self, is_cut: bool) {
+        self.is_cut = is_cut;
     }
 
     /// Pauses or resumes RTP. A pause discards pending digits, which would otherwise be sent long after they were pressed.
@@ -92,8 +106,19 @@ impl Link {
         if self.is_paused && packet.component() == Component::Rtp {
             return Err(DropReason::Playback);
         }
-        let (Transform::Dtmf(converter), Some(header)) = (&mut self.transform, packet.header()) else {
-            return Ok(packet);
+        let (converter, header) = match (&mut self.transform, packet.header()) {
+            _ if self.is_cut => return Err(DropReason::Transcoded),
+            (Transform::Dtmf(converter), Some(header)) => (converter, header),
+            (Transform::Law(translation), Some(header)) => {
+                let header =
+                    buffer.get_mut(..packet.length()).and_then(|bytes| translation.apply(header, bytes));
+                return Ok(Packet::new(
+                    Component::Rtp,
+                    Some(header.ok_or(DropReason::Transcoded)?),
+                    packet.length(),
+                ));
+            }
+            _ => return Ok(packet),
         };
         let converted = converter.convert(header, buffer, packet.length());
         while let Some((digit, ms)) = converter.poll_info() {

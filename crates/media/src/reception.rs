@@ -77,6 +77,11 @@ impl Reception {
         expected.saturating_sub(self.received)
     }
 
+    /// The current source, its extended highest sequence number, and the jitter in ticks.
+    pub(crate) fn position(&self) -> Option<(u32, u32, u32)> {
+        self.source.map(|source| (source.ssrc, source.newest as u32, self.jitter_x16 >> 4))
+    }
+
     /// Interarrival jitter in microseconds.
     pub fn jitter_us(&self) -> u32 {
         let ticks = u64::from(self.jitter_x16 >> 4);

@@ -6,6 +6,7 @@
 
 use std::net::SocketAddr;
 
+use env::RelaySide;
 use machine::Instant;
 use smallvec::SmallVec;
 
@@ -16,6 +17,7 @@ use crate::endpoint::{Endpoint, EndpointId, Player, UdpEndpoint};
 use crate::events::{Event, Events};
 use crate::link::Link;
 use crate::packet::{Component, Packet};
+use crate::processor::Processor;
 use crate::srtp::GROWTH_MAX;
 use crate::verdict::DropReason;
 
@@ -46,10 +48,16 @@ impl Router {
         id
     }
 
+    /// Puts an endpoint in the place with this id.
+    pub fn put(&mut self, id: EndpointId, endpoint: Endpoint) {
+        self.endpoints.resize_with(self.endpoints.len().max(id.index() + 1), || Endpoint::Vacant);
+        self.endpoints.get_mut(id.index()).into_iter().zip([endpoint]).for_each(|(place, it)| *place = it);
+    }
+
     /// Adds a link without a transform. A link from a player pauses the RTP of all other peers to the same endpoint.
     pub fn link(&mut self, from: EndpointId, to: EndpointId) {
-        // A player only reads. With its link first, the last link to a peer can work in place.
-        let at = if self.player(to).is_some() { 0 } else { self.links.len() };
+        // Players and processors only read. With their links first, the last link to a peer can work in place.
+        let at = if self.udp(to).is_none() { 0 } else { self.links.len() };
         self.links.insert(at, Link::new(from, to));
         self.update_pauses();
     }
@@ -137,6 +145,8 @@ impl Router {
         mut deliver: impl FnMut(EndpointId, Delivery<'_>),
     ) -> bool {
         let Router { endpoints, links, events, scratch, .. } = self;
+        // A processor serves the first two endpoints, and a player.
+        let side = [RelaySide::Ingress, RelaySide::Egress].get(source.index()).copied();
         let (mut rest, mut is_sent) = (links.as_mut_slice(), false);
         while let [link, later @ ..] = rest {
             rest = later;
@@ -165,10 +175,30 @@ impl Router {
                         events.push(link.to(), Event::Digit(digit));
                     }
                 }
-                None => {}
+                Some(Endpoint::Processor(processor)) => match (side, packet.header()) {
+                    (Some(side), _) => {
+                        processor.receive(now, side, packet, buffer);
+                        is_sent |= processor.transcodes();
+                    }
+                    (None, Some(header)) => processor.play(now, &header, packet.payload(buffer)),
+                    (None, None) => {}
+                },
+                Some(Endpoint::Vacant) | None => {}
             }
         }
         is_sent
+    }
+
+    /// Prepares a generated packet for a peer, and gives its destination and length.
+    pub fn send(
+        &mut self,
+        now: Instant,
+        to: EndpointId,
+        packet: Packet,
+        buffer: &mut [u8],
+    ) -> Option<(SocketAddr, usize)> {
+        let Endpoint::Udp(destination) = self.endpoints.get_mut(to.index())? else { return None };
+        destination.send(now, packet, buffer, &mut self.events).ok()
     }
 
     /// Lets every endpoint report silence and authentication failures.
@@ -184,7 +214,7 @@ impl Router {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let deadline = |endpoint: &Endpoint| match endpoint {
             Endpoint::Udp(endpoint) => endpoint.poll_timeout(),
-            Endpoint::Player(_) => None,
+            Endpoint::Player(_) | Endpoint::Processor(_) | Endpoint::Vacant => None,
         };
         self.endpoints.iter().filter_map(deadline).min()
     }
@@ -214,6 +244,24 @@ impl Router {
     #[inline]
     pub fn udp_mut(&mut self, id: EndpointId) -> Option<&mut UdpEndpoint> {
         if let Endpoint::Udp(endpoint) = self.endpoints.get_mut(id.index())? { Some(endpoint) } else { None }
+    }
+
+    #[inline]
+    pub fn processor(&self, id: EndpointId) -> Option<&Processor> {
+        if let Endpoint::Processor(processor) = self.endpoints.get(id.index())? {
+            Some(processor)
+        } else {
+            None
+        }
+    }
+
+    #[inline]
+    pub fn processor_mut(&mut self, id: EndpointId) -> Option<&mut Processor> {
+        if let Endpoint::Processor(processor) = self.endpoints.get_mut(id.index())? {
+            Some(processor)
+        } else {
+            None
+        }
     }
 
     pub fn player(&self, id: EndpointId) -> Option<&Player> {

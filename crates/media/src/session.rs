@@ -1,9 +1,12 @@
 //! A two-sided relayed stream: maps a [`RelayEntry`] to two UDP endpoints and two links, and a playback to a player.
 
+mod processing;
+
 use std::net::SocketAddr;
 
 use env::{
-    RelayEntry, RelayEvent, RelayFigures, RelayId, RelayRemote, RelaySide, SideConfig, Speech, SrtpMark, Tap,
+    AttachmentEvent, Audio, RelayEntry, RelayEvent, RelayFigures, RelayId, RelayRemote, RelaySide,
+    SideConfig, Speech, SrtpMark, Tap,
 };
 use machine::Instant;
 
@@ -15,6 +18,8 @@ use crate::packet::Component;
 use crate::router::Router;
 use crate::verdict::{DropReason, Verdict};
 
+pub use processing::Transmit;
+
 /// The state machine of one relayed stream.
 #[derive(Debug)]
 pub struct RelaySession {
@@ -22,6 +27,7 @@ pub struct RelaySession {
     unleased: bool,
     tap: Tap,
     router: Router,
+    audio: Option<Box<Audio>>,
 }
 
 impl RelaySession {
@@ -36,8 +42,8 @@ impl RelaySession {
         }
         router.link(INGRESS, EGRESS);
         router.link(EGRESS, INGRESS);
-        let mut session = RelaySession { id, unleased: entry.unleased, tap: entry.tap, router };
-        session.convert_dtmf(&entry);
+        let mut session = RelaySession { id, unleased: entry.unleased, tap: entry.tap, router, audio: None };
+        session.apply_formats(now, entry);
         session
     }
 
@@ -59,16 +65,19 @@ impl RelaySession {
                 endpoint.update(now, entry.kind, config, entry.silence, resumed(&entry, side));
             }
         }
-        self.convert_dtmf(&entry);
+        self.apply_formats(now, entry);
     }
 
-    fn convert_dtmf(&mut self, entry: &RelayEntry) {
+    fn apply_formats(&mut self, now: Instant, entry: RelayEntry) {
         let methods = entry.digits.map(|digits| (digits.ingress, digits.egress));
         let reversed = methods.map(|(ingress, egress)| (egress, ingress));
         for (side, methods) in [(RelaySide::Ingress, methods), (RelaySide::Egress, reversed)] {
             if let Some(link) = self.link_from(side) {
                 link.convert_dtmf(methods);
             }
+        }
+        if entry.audio.is_some() || self.audio.is_some() {
+            self.set_audio(now, entry.audio);
         }
     }
 
@@ -83,6 +92,10 @@ impl RelaySession {
         buffer: &mut [u8],
         length: usize,
     ) -> Verdict {
+        // A recorder's RTCP comes to the ports that its streams are sent from.
+        if self.router.processor_mut(PROCESSOR).is_some_and(|it| it.attachments().is_recorder(from)) {
+            return Verdict::Drop(DropReason::Stranger);
+        }
         // Each side has one link to a peer, so there is one delivery, and it is in `buffer`.
         let mut verdict = Verdict::Drop(DropReason::Nowhere);
         let port = (endpoint_of(side), component);
@@ -94,7 +107,11 @@ impl RelaySession {
     }
 
     /// Queues a DTMF digit that a side sent by SIP INFO.
-    pub fn press(&mut self, side: RelaySide, digit: char, ms: u16) {
+    pub fn press(&mut self, now: Instant, side: RelaySide, digit: char, ms: u16) {
+        self.router
+            .processor_mut(PROCESSOR)
+            .into_iter()
+            .for_each(|it| it.press(now, side.other(), (digit, ms), true));
         if let Some(link) = self.link_from(side) {
             link.press(digit, ms);
         }
@@ -106,16 +123,12 @@ impl RelaySession {
         match (speech, self.router.player_mut(PLAYER)) {
             (Some(speech), Some(player)) => player.change(now, speech),
             (Some(speech), None) => {
-                self.router.add(|_| Endpoint::Player(Box::new(Player::new(now, speech))));
+                self.router.put(PLAYER, Endpoint::Player(Box::new(Player::new(now, speech))))
             }
             (None, Some(player)) => player.stop(),
             (None, None) => {}
         }
-        self.router.unlink(PLAYER);
-        if let Some(listener) = self.playback_side().map(endpoint_of) {
-            self.router.link(PLAYER, listener);
-            self.router.link(listener, PLAYER);
-        }
+        self.relink(now);
     }
 
     /// Supplies the audio of the playback with this number; `None` if its file cannot be played.
@@ -170,9 +183,11 @@ impl RelaySession {
     /// The next event.
     #[inline]
     pub fn poll_event(&mut self) -> Option<RelayEvent> {
-        let (endpoint, event) = self.router.poll_event()?;
         // The player's events name no side.
-        let (id, side) = (self.id, if endpoint == EGRESS { RelaySide::Egress } else { RelaySide::Ingress });
+        let side = |endpoint| if endpoint == EGRESS { RelaySide::Egress } else { RelaySide::Ingress };
+        let next = self.router.poll_event().map(|(endpoint, event)| (side(endpoint), event));
+        let (id, (side, event)) =
+            (self.id, next.or_else(|| self.router.processor_mut(PROCESSOR)?.poll_event())?);
         Some(match event {
             Event::Latched(remote) => RelayEvent::Latched { id, side, remote },
             Event::Silent => RelayEvent::Silent { id, side },
@@ -182,6 +197,7 @@ impl RelaySession {
             Event::Info { digit, ms } => RelayEvent::Typed { id, side, digit, ms },
             Event::Finished { number, had_audio } => RelayEvent::Said { id, number, heard: had_audio },
             Event::Digit(digit) => RelayEvent::Digit { id, digit },
+            Event::Finishing(number) => RelayEvent::Attachment { id, number, event: AttachmentEvent::Closed },
         })
     }
 
@@ -235,6 +251,7 @@ fn resumed(entry: &RelayEntry, side: RelaySide) -> Option<Vec<SrtpMark>> {
 const INGRESS: EndpointId = EndpointId::new(0);
 const EGRESS: EndpointId = EndpointId::new(1);
 const PLAYER: EndpointId = EndpointId::new(2);
+const PROCESSOR: EndpointId = EndpointId::new(3);
 
 #[cfg(test)]
 mod report_tests;

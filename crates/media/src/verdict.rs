@@ -35,6 +35,8 @@ pub enum DropReason {
     Unsent,
     /// It carries DTMF that the destination receives by another method.
     Converted,
+    /// The destination gets it from the processor, or has not negotiated its payload type.
+    Transcoded,
     /// A player is sending to the destination.
     Playback,
 }

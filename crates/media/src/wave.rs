@@ -3,8 +3,8 @@
 use env::Law;
 use thiserror::Error;
 
-use crate::g711::decode;
 use crate::resample::resampled;
+use codec::decode;
 
 /// The sample rate of telephone audio.
 pub const RATE: u32 = 8_000;

@@ -66,6 +66,11 @@ pub trait Documents: Send + Sync + 'static {
     /// Fetches a page. `None` if it is empty or does not exist.
     fn fetch(&self, page: Page) -> BoxFuture<'static, Result<Option<Vec<u8>>, String>>;
 
+    /// Sends the POST of a look-up, and gives the body of a 2xx.
+    fn post(&self, _question: call::Question) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+        Box::pin(async { Err("this node sends no POST".to_owned()) })
+    }
+
     /// Whether the operator has listed the host of a URL, so that the rules for callers' URLs do not apply to it.
     fn is_listed(&self, _url: &str) -> bool {
         false

@@ -253,9 +253,19 @@ impl NodeHandle {
         self.parts.reporter.hang_up_anywhere(call)
     }
 
-    /// Orders a transfer of a call on any node; false if no node carries it.
-    pub fn transfer(&self, call: CallId, order: call::Order) -> bool {
-        self.parts.reporter.transfer_anywhere(call, order)
+    /// Gives an order to a call on any node; false if no node carries it. The call's record shows the decision.
+    pub fn control(&self, call: CallId, order: &call::Control) -> bool {
+        self.parts.reporter.control_anywhere(call, order)
+    }
+
+    /// Sends the INVITE of a call that the API places, and gives its key. It may be sent again, on any node.
+    pub fn place(&self, placing: &call::Placing) -> Option<call::InviteKey> {
+        self.parts.switch.place(placing)
+    }
+
+    /// The key that signs a trunk's look-ups.
+    pub fn lookup_key(&self, trunk: &trunk::Trunk) -> String {
+        self.parts.site.secret.lookup_key(&trunk.name, trunk.delivery.lookup_key)
     }
 
     /// The sources that the cluster's nodes have rejected.
@@ -463,6 +473,9 @@ async fn tick(parts: Arc<Parts>) {
         if !parts.calls.common.sessions.is_empty() {
             parts.site.world.relay.poll_events(&mut events);
             events.drain(..).for_each(|event| parts.calls.common.sessions.noticed(event));
+            for call in parts.site.cluster.read(cluster::State::queue_turns) {
+                parts.calls.tell(call, Msg::input(Input::Turn));
+            }
         }
     }
 }

@@ -52,7 +52,7 @@ impl Crypto {
     }
 
     /// Appends the line.
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+    pub fn write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b"a=crypto:");
         out.extend_from_slice(self.tag.to_string().as_bytes());
         out.push(b' ');

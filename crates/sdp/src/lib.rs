@@ -33,6 +33,7 @@ mod crypto;
 mod direction;
 mod line;
 mod media;
+mod recode;
 mod rewrite;
 mod session;
 mod tidy;

@@ -7,7 +7,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use machine::WallTime;
 
-use ring::hmac;
 use trunk::BodyFormat;
 
 use crate::batch::Batch;
@@ -26,7 +25,7 @@ pub(crate) struct Webhook {
     format: BodyFormat,
     /// The value of Authorization, if the address names a user.
     authorization: Option<String>,
-    key: Option<hmac::Key>,
+    key: Option<String>,
 }
 
 impl Webhook {
@@ -42,8 +41,7 @@ impl Webhook {
         let authorization = user.map(|user| {
             format!("Basic {}", BASE64.encode(format!("{user}:{}", password.unwrap_or_default())))
         });
-        let key = secret.map(|secret| hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()));
-        Webhook { trust, agent: None, limit: None, url, format, authorization, key }
+        Webhook { trust, agent: None, limit: None, url, format, authorization, key: secret }
     }
 
     fn take_agent(&mut self) -> Result<ureq::Agent, String> {
@@ -87,7 +85,10 @@ impl Webhook {
             request = request.header("Authorization", authorization);
         }
         if let Some(key) = &self.key {
-            request = request.header("Banyan-Signature", signature(key, now.0.div_euclid(1_000), body));
+            request = request.header(
+                "Banyan-Signature",
+                auth::webhook_signature(key.as_bytes(), now.0.div_euclid(1_000), body),
+            );
         }
         request.send(body)
     }
@@ -138,16 +139,6 @@ impl Door for Webhook {
     }
 }
 
-/// `t=SECONDS,v1=HEX`: HMAC-SHA256 over the time, a dot and the body, so that neither can be changed nor sent
-/// again later.
-fn signature(key: &hmac::Key, seconds: i64, body: &[u8]) -> String {
-    let mut sum = hmac::Context::with_key(key);
-    sum.update(format!("{seconds}.").as_bytes());
-    sum.update(body);
-    let hex: String = sum.sign().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("t={seconds},v1={hex}")
-}
-
 /// The address without the user that it names.
 fn without_user(url: &str) -> (String, Option<String>) {
     let Some((scheme, rest)) = url.split_once("://") else { return (url.to_owned(), None) };
@@ -180,9 +171,8 @@ mod tests {
     /// `printf '1700000000.{}' | openssl dgst -sha256 -hmac key`
     #[test]
     fn a_signature_is_what_openssl_says() {
-        let key = hmac::Key::new(hmac::HMAC_SHA256, b"key");
         let expected = "t=1700000000,v1=9d713ed406bb7076d4123f0dc2c39d2df5c654ed4b0cd56b52c8b4c940bd63ae";
-        assert_eq!(signature(&key, 1_700_000_000, b"{}"), expected);
+        assert_eq!(auth::webhook_signature(b"key", 1_700_000_000, b"{}"), expected);
     }
 
     /// Whether a server that answers an OPTIONS so is there.

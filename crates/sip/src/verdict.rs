@@ -36,13 +36,14 @@ impl Default for Rules {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Extensions(u8);
 
-const OPTION_TAGS: [(&[u8], Extensions); 6] = [
+const OPTION_TAGS: [(&[u8], Extensions); 7] = [
     (b"timer", Extensions::TIMER),
     (b"100rel", Extensions::RELIABLE),
     (b"replaces", Extensions::REPLACES),
     (b"path", Extensions::PATH),
     (b"outbound", Extensions::OUTBOUND),
     (b"norefersub", Extensions::NO_REFER_SUB),
+    (b"siprec", Extensions::SIPREC),
 ];
 
 impl Extensions {
@@ -60,6 +61,8 @@ impl Extensions {
     pub const OUTBOUND: Extensions = Extensions(16);
     /// `norefersub` (RFC 4488).
     pub const NO_REFER_SUB: Extensions = Extensions(32);
+    /// `siprec` (RFC 7866).
+    pub const SIPREC: Extensions = Extensions(64);
     /// The extensions of call transfer.
     pub const TRANSFER: Extensions = Extensions::REPLACES.and(Extensions::NO_REFER_SUB);
 
@@ -446,7 +449,10 @@ fn check_body(message: &Message<'_>, method: Method<'_>) -> Result<(), Cause> {
         }
         let readable =
             |t: &MediaType<'_>| t.is(b"application", b"sdp") || t.kind.eq_ignore_ascii_case(b"multipart");
-        if content_type.is_some_and(|t| !readable(&t)) {
+        // A recorder asks for a snapshot with it (RFC 7866 §9.2).
+        let is_of_recorder =
+            |t: &MediaType<'_>| method == Method::Update && t.is(b"application", b"rs-metadata-request");
+        if content_type.is_some_and(|t| !readable(&t) && !is_of_recorder(&t)) {
             return Err(Cause::MediaType);
         }
     }

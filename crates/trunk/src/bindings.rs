@@ -79,6 +79,16 @@ pub trait Bindings: Debug + Send + Sync {
         true
     }
 
+    /// Whether this node has room for one more call that decodes or encodes G.722 or Opus.
+    fn has_codec_capacity(&self) -> bool {
+        true
+    }
+
+    /// Whether an address that a tenant has chosen may lead there.
+    fn may_reach(&self, address: std::net::IpAddr) -> bool {
+        crate::is_public(address)
+    }
+
     /// Whether a connection of this node is still open.
     fn is_open(&self, _connection: u64) -> bool {
         true

@@ -1,5 +1,7 @@
 //! Expands the `delivery` entries of a DID into targets, with the slots that each needs.
 
+use crate::service::ServiceUrl;
+use crate::steps::Step as FlowStep;
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::bindings::Registered;
@@ -24,7 +26,10 @@ const TARGETS_MAX: usize = 64;
 /// Builds the target list of one call.
 pub(crate) struct Expansion<'a> {
     resources: &'a Resources,
-    ingress: &'a Party,
+    /// `None`: the caller holds no channel of any trunk.
+    ingress: Option<&'a Party>,
+    /// Whether a flow with a queue has the call, so that a voice bot takes no channel.
+    is_before_queue: bool,
     routing: Routing<'a>,
     targets: Order,
     /// The trunks and numbers being expanded; a repeated one is a loop.
@@ -57,9 +62,14 @@ struct Place<'a> {
 
 impl<'a> Expansion<'a> {
     pub(crate) fn new(resources: &'a Resources, ingress: &'a Party, routing: Routing<'a>) -> Expansion<'a> {
+        Expansion::of(resources, Some(ingress), routing)
+    }
+
+    fn of(resources: &'a Resources, ingress: Option<&'a Party>, routing: Routing<'a>) -> Expansion<'a> {
         Expansion {
             resources,
             ingress,
+            is_before_queue: false,
             routing,
             targets: Order::default(),
             way: Vec::new(),
@@ -130,6 +140,9 @@ impl<'a> Expansion<'a> {
             {
                 self.add(&it.target, place, user);
             }
+            TargetSpec::Stream(url) => self.add_service("stream", url, place, !self.is_before_queue),
+            // The targets that it names take their own slots.
+            TargetSpec::Lookup(url) => self.add_service("lookup", url, place, false),
             TargetSpec::Flow(_) | TargetSpec::Scheduled(_) => {}
         }
     }
@@ -227,30 +240,54 @@ impl<'a> Expansion<'a> {
             redirected: None,
             forwarded: None,
             forwards: None,
+            service: None,
+            headers: None,
         };
         for _ in 0..owner.delivery.tries.max(1) {
             self.put(owner, target.clone(), is_down);
         }
     }
 
-    /// Adds a flow. No request is sent, and the call counts as a call to the flow's trunk. A failover flow takes none
-    /// of the trunk's slots, because the trunk may be full.
-    fn add_flow(&mut self, name: &Name, Place { owner, is_failover, may_leave }: Place<'_>) {
-        if !self.resources.flows.contains_key(name) {
-            return;
+    /// Adds a flow. The callers of one with a queue wait for a channel, and so take none.
+    fn add_flow(&mut self, name: &Name, place: Place<'_>) {
+        if let Some(flow) = self.resources.flows.get(name) {
+            self.add_application(format!("{FLOW}{name}"), None, place, !FlowStep::has_queue(&flow.steps));
         }
+    }
+
+    fn add_service(&mut self, scheme: &str, url: &ServiceUrl, place: Place<'_>, takes_slot: bool) {
+        self.add_application(
+            format!("{scheme}:{}", url.shown()),
+            Some(Box::new(url.clone())),
+            place,
+            takes_slot,
+        );
+    }
+
+    /// Adds a target that is sent no request. The call counts as a call to the trunk, but takes none of its slots in a failover,
+    /// because the trunk may be full.
+    fn add_application(
+        &mut self,
+        uri: String,
+        service: Option<Box<ServiceUrl>>,
+        place: Place<'_>,
+        takes_slot: bool,
+    ) {
+        let Place { owner, is_failover, may_leave } = place;
         let target = Target {
             party: Party::Trunk { name: owner.name.clone(), account: None },
-            uri: format!("{FLOW}{name}"),
+            uri,
             host: Host::Ip(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
             port: None,
             transport: Transport::Udp,
-            slots: if may_leave { Vec::new() } else { self.slots(owner) },
+            slots: if may_leave || !takes_slot { Vec::new() } else { self.slots(owner) },
             is_failover,
             registered: None,
             redirected: None,
             forwarded: None,
             forwards: None,
+            service,
+            headers: None,
         };
         self.put(owner, target, false);
     }
@@ -278,7 +315,7 @@ impl<'a> Expansion<'a> {
     /// The slots that a call to this trunk holds. The caller's slot is already counted; `limits.hairpin` decides
     /// whether a call back to the same trunk takes another.
     fn slots(&self, owner: &Trunk) -> Vec<Slot> {
-        let is_hairpin = self.ingress.trunk() == Some(&owner.name);
+        let is_hairpin = self.ingress.and_then(Party::trunk) == Some(&owner.name);
         if is_hairpin && owner.limits.hairpin < 2 {
             return Vec::new();
         }
@@ -287,7 +324,7 @@ impl<'a> Expansion<'a> {
 
     fn put(&mut self, owner: &Trunk, target: Target, is_down: bool) {
         if self.targets.len() < TARGETS_MAX {
-            let target = if target.flow().is_some() { target } else { owner.outbound.address(target) };
+            let target = if target.is_application() { target } else { owner.outbound.address(target) };
             let target = Target { forwards: Forward::chain(self.forwards.clone()), ..target };
             self.targets.push(target, is_down);
         }
@@ -306,8 +343,10 @@ impl<'a> Expansion<'a> {
 /// The properties of a call in a flow that determine its next targets.
 #[derive(Clone, Copy)]
 pub struct InFlow<'a> {
-    /// The calling party.
-    pub ingress: &'a Party,
+    /// The calling party; `None` if it is another call of the cluster, or the API.
+    pub ingress: Option<&'a Party>,
+    /// Whether the flow has a queue and this step is another.
+    pub is_before_queue: bool,
     /// The trunk that it was delivered for.
     pub owner: &'a Name,
     /// The number that was called.
@@ -356,7 +395,11 @@ impl InFlow<'_> {
     }
 
     fn expansion<'b>(&'b self, resources: &'b Resources) -> Expansion<'b> {
-        Expansion { in_flow: Some(self.called), ..Expansion::new(resources, self.ingress, self.routing) }
+        Expansion {
+            in_flow: Some(self.called),
+            is_before_queue: self.is_before_queue,
+            ..Expansion::of(resources, self.ingress, self.routing)
+        }
     }
 }
 
@@ -427,7 +470,8 @@ mod tests {
     fn fl20_fl21_fl22_a_call_is_given_back_to_exactly_the_user_that_is_written() {
         let (ingress, owner) = (Party::Gateway { name: name("carrier") }, name("desk"));
         let call = InFlow {
-            ingress: &ingress,
+            ingress: Some(&ingress),
+            is_before_queue: false,
             owner: &owner,
             called: "+31201110001",
             is_failover: false,
@@ -448,7 +492,8 @@ mod tests {
     fn ex29_a_step_calls_whom_it_names() {
         let (ingress, owner) = (Party::Gateway { name: name("carrier") }, name("desk"));
         let call = InFlow {
-            ingress: &ingress,
+            ingress: Some(&ingress),
+            is_before_queue: false,
             owner: &owner,
             called: "+31201110001",
             is_failover: false,

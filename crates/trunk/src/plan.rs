@@ -1,6 +1,7 @@
 //! The plan of a call: what is counted, and where it is tried, in order.
 
 use crate::forward::Forward;
+use crate::service::ServiceUrl;
 use std::time::Duration;
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
@@ -75,6 +76,12 @@ pub struct Target {
     /// The forwardings in this cluster that lead there, oldest first. Since version 14.
     #[serde(index = 11, skip_serializing_if = "Option::is_none")]
     pub forwards: Option<Box<[Forward]>>,
+    /// The whole URL of a voice bot or a look-up. Since version 14, as is the next.
+    #[serde(index = 12, skip_serializing_if = "Option::is_none")]
+    pub service: Option<Box<ServiceUrl>>,
+    /// The header fields that a look-up has added.
+    #[serde(index = 13, skip_serializing_if = "Option::is_none")]
+    pub headers: Option<Box<[(String, String)]>>,
 }
 
 impl Target {
@@ -89,6 +96,21 @@ impl Target {
             Some(registered) => &registered.user,
             None => crate::split_uri(&self.uri).map_or("", |(_, user, _)| user),
         }
+    }
+
+    /// The voice bot that takes the call, if this is one.
+    pub fn stream(&self) -> Option<&ServiceUrl> {
+        self.service.as_deref().filter(|_| self.uri.starts_with("stream:"))
+    }
+
+    /// The web service that is asked, if this is a look-up.
+    pub fn lookup(&self) -> Option<&ServiceUrl> {
+        self.service.as_deref().filter(|_| self.uri.starts_with("lookup:"))
+    }
+
+    /// Whether it is a flow, a voice bot or a look-up, and so is sent no INVITE.
+    pub fn is_application(&self) -> bool {
+        self.service.is_some() || self.flow().is_some()
     }
 
     /// The flow that takes the call, if this is one.

@@ -245,6 +245,8 @@ impl Redirect {
             // The payer of the redirected leg also pays for the new one.
             forwarded: from.forwarded.clone(),
             forwards: None,
+            service: None,
+            headers: None,
             uri: contact.uri,
         }
     }
@@ -311,6 +313,8 @@ mod tests {
             redirected: None,
             forwarded: None,
             forwards: None,
+            service: None,
+            headers: None,
         }
     }
 

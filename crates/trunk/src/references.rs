@@ -98,6 +98,8 @@ fn targets(found: &mut Vec<Reference>, targets: &[TargetSpec], path: &[&'static 
             | TargetSpec::Sip(_)
             | TargetSpec::Srv(_)
             | TargetSpec::Number(_)
+            | TargetSpec::Stream(_)
+            | TargetSpec::Lookup(_)
             | TargetSpec::Scheduled(_) => {
                 continue;
             }

@@ -2,6 +2,7 @@
 //!
 //! One struct per table of the resource file, with every key of it, resolved against its profile.
 
+use crate::steps::Step;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::time::Duration;
@@ -167,6 +168,24 @@ impl Resource {
             && let Some(reference) = self.references().iter().find(|it| it.kind == Kind::Schedule)
         {
             return Some(reference.path.join("."));
+        }
+        if version < 14 {
+            let has_service = |list: &[TargetSpec]| list.iter().any(TargetSpec::is_service);
+            let in_delivery =
+                |it: &Settings| has_service(&it.delivery.targets) || has_service(&it.delivery.failover);
+            let is_new = |it: &Step| {
+                matches!(it, Step::Queue(_)) || it.targets().iter().any(|(_, it)| it.is_service())
+            };
+            let is_new = match self {
+                Resource::Trunk(it) => in_delivery(&it.settings),
+                Resource::Gateway(it) => in_delivery(&it.settings),
+                Resource::Number(it) => has_service(&it.delivery),
+                Resource::Flow(it) => Step::read_all(&it.steps).iter().any(is_new),
+                _ => false,
+            };
+            if is_new {
+                return Some("stream:, lookup: or queue".to_owned());
+            }
         }
         match self {
             Resource::Region(it) => it.key_newer_than(version),

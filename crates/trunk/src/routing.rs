@@ -442,6 +442,8 @@ pub(crate) fn at(
         redirected: None,
         forwarded: None,
         forwards: None,
+        service: None,
+        headers: None,
     }
 }
 

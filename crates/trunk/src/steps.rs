@@ -17,6 +17,8 @@ pub enum Step {
     Gather(Box<Gather>),
     /// `connect`: calls one or more targets.
     Connect(Connect),
+    /// `queue`: the caller waits until a target has a free channel.
+    Queue(Box<Queue>),
     /// `fallout`: the call is handed back.
     Fallout,
     /// `hangup`: the call ends, with this status where it was not answered.
@@ -30,6 +32,25 @@ pub struct Connect {
     pub targets: Vec<TargetSpec>,
     /// The ring timeout of each; absent: that of its trunk or gateway.
     pub ring: Option<Duration>,
+}
+
+/// A queue of callers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Queue {
+    /// The targets that the callers wait for.
+    pub connect: Connect,
+    /// The prompt that is repeated meanwhile; absent: the ringing tone.
+    pub music: Option<String>,
+    /// The prompt that interrupts it.
+    pub announce: Option<String>,
+    /// The interval between announcements.
+    pub every: Duration,
+    /// The pause after no target has answered.
+    pub retry: Duration,
+    /// The longest wait.
+    pub max_wait: Duration,
+    /// The targets after that; absent: the next step follows.
+    pub overflow: Option<Connect>,
 }
 
 /// DTMF collection, and the action for each input.
@@ -76,7 +97,7 @@ pub struct StepError {
 }
 
 /// The names of all steps.
-pub const STEPS: [&str; 6] = ["answer", "play", "gather", "connect", "fallout", "hangup"];
+pub const STEPS: [&str; 7] = ["answer", "play", "gather", "connect", "queue", "fallout", "hangup"];
 
 /// Statuses that an unanswered call may end with.
 const STATUSES: std::ops::RangeInclusive<i64> = 400..=699;
@@ -100,9 +121,10 @@ impl Step {
         match name.as_str() {
             "answer" => empty(name, value).map(|()| Step::Answer),
             "fallout" => empty(name, value).map(|()| Step::Fallout),
-            "play" => play(value),
+            "play" => prompt(&["play"], value).map(Step::Play),
             "hangup" => hangup(value),
             "connect" => connect(&["connect"], value).map(Step::Connect),
+            "queue" => queue(value).map(Box::new).map(Step::Queue),
             "gather" => gather(value).map(Box::new).map(Step::Gather),
             _ => Err(wrong(&[name], &format!("there is no step `{}`", clip(name)), &one_of_steps())),
         }
@@ -113,11 +135,33 @@ impl Step {
         steps.iter().map(|step| Step::read(step).unwrap_or(Step::Fallout)).collect()
     }
 
+    /// Whether a flow with these steps has a queue.
+    pub fn has_queue(steps: &[FlowValue]) -> bool {
+        steps.iter().any(|step| matches!(step, FlowValue::Table(entries) if entries.iter().any(|(name, _)| name == "queue")))
+    }
+
+    /// Every prompt that the step plays, with the keys that lead to it.
+    pub fn prompts(&self) -> Vec<(&'static [&'static str], &String)> {
+        match self {
+            Step::Play(name) => vec![(&["play"], name)],
+            Step::Queue(it) => {
+                let all: [(&[&str], _); 2] =
+                    [(&["queue", "music"], &it.music), (&["queue", "announce"], &it.announce)];
+                all.into_iter().filter_map(|(keys, name)| Some((keys, name.as_ref()?))).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// Every target that the step may call, with the keys that lead to it.
     pub fn targets(&self) -> Vec<(Vec<String>, &TargetSpec)> {
         let mut found = Vec::new();
         match self {
             Step::Connect(connect) => add(&mut found, &["connect"], connect),
+            Step::Queue(queue) => {
+                add(&mut found, &["queue", "targets"], &queue.connect);
+                queue.overflow.iter().for_each(|it| add(&mut found, &["queue", "overflow"], it));
+            }
             Step::Gather(gather) => {
                 let choices = gather.choices.iter().map(|(key, choice)| (key.as_str(), choice));
                 for (key, choice) in choices.chain([("default", &gather.default)]) {
@@ -143,12 +187,46 @@ pub fn is_prompt_name(file: &str) -> bool {
     file.split('/').all(is_part) && !file.contains(['\\', '\0'])
 }
 
-fn play(value: &FlowValue) -> Result<Step, StepError> {
+fn prompt(at: &[&str], value: &FlowValue) -> Result<String, StepError> {
     let hint = "an uploaded prompt, or a file below media.prompts of the node file, such as \"welcome.wav\"";
     match value {
-        FlowValue::Text(file) if is_prompt_name(file) => Ok(Step::Play(file.clone())),
-        FlowValue::Text(file) => Err(wrong(&["play"], &format!("`{}` is no file's name", clip(file)), hint)),
-        _ => Err(wrong(&["play"], "`play` takes a file's name", hint)),
+        FlowValue::Text(file) if is_prompt_name(file) => Ok(file.clone()),
+        FlowValue::Text(file) => Err(wrong(at, &format!("`{}` is no file's name", clip(file)), hint)),
+        _ => Err(wrong(at, &format!("`{}` takes a file's name", at.last().unwrap_or(&"")), hint)),
+    }
+}
+
+fn queue(value: &FlowValue) -> Result<Queue, StepError> {
+    let hint = "such as { queue = { targets = [\"account:1\"], music = \"hold.wav\", max_wait = \"5m\" } }";
+    let FlowValue::Table(entries) = value else {
+        return Err(wrong(&["queue"], "`queue` takes a table", hint));
+    };
+    let [every, retry, max_wait] = [30, 5, 600].map(Duration::from_secs);
+    let agents = Connect { targets: Vec::new(), ring: None };
+    let mut queue =
+        Queue { connect: agents, music: None, announce: None, every, retry, max_wait, overflow: None };
+    for (key, value) in entries {
+        let at = ["queue", key.as_str()];
+        match key.as_str() {
+            "targets" => queue.connect.targets = connect(&at, value)?.targets,
+            "ring" => queue.connect.ring = Some(time(&at, value)?),
+            "music" => queue.music = Some(prompt(&at, value)?),
+            "announce" => queue.announce = Some(prompt(&at, value)?),
+            "every" => queue.every = time(&at, value)?.max(Duration::from_secs(1)),
+            "retry" => queue.retry = time(&at, value)?,
+            "max_wait" => queue.max_wait = time(&at, value)?,
+            "overflow" => queue.overflow = Some(connect(&at, value)?),
+            _ => {
+                let known =
+                    ["targets", "ring", "music", "announce", "every", "retry", "max_wait", "overflow"];
+                return Err(unknown(&["queue"], key, &known));
+            }
+        }
+    }
+    if queue.connect.targets.is_empty() {
+        Err(wrong(&["queue"], "a queue needs `targets`", hint))
+    } else {
+        Ok(queue)
     }
 }
 

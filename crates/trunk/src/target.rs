@@ -1,5 +1,6 @@
 //! Call targets: the entries of `targets`, `delivery` and `failover`.
 
+use crate::service::ServiceUrl;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -204,6 +205,10 @@ pub enum TargetSpec {
     },
     /// `TARGET during SCHEDULE` or `TARGET outside SCHEDULE`.
     Scheduled(Box<Scheduled>),
+    /// `stream:wss://HOST/PATH`: a voice bot.
+    Stream(Box<ServiceUrl>),
+    /// `lookup:https://HOST/PATH`: a web service that names the targets.
+    Lookup(Box<ServiceUrl>),
 }
 
 impl TargetSpec {
@@ -236,6 +241,20 @@ impl TargetSpec {
         }
     }
 
+    /// Whether it is a voice bot or a look-up.
+    pub fn is_service(&self) -> bool {
+        matches!(self.plain(), TargetSpec::Stream(_) | TargetSpec::Lookup(_))
+    }
+
+    /// The URL of a voice bot or a look-up.
+    pub fn url_mut(&mut self) -> Option<&mut ServiceUrl> {
+        match self {
+            TargetSpec::Scheduled(it) => it.target.url_mut(),
+            TargetSpec::Stream(url) | TargetSpec::Lookup(url) => Some(url),
+            _ => None,
+        }
+    }
+
     /// The schedule on which it depends.
     pub fn schedule(&self) -> Option<&Name> {
         if let TargetSpec::Scheduled(it) = self { Some(&it.schedule) } else { None }
@@ -253,6 +272,8 @@ impl TargetSpec {
             "srv" if is_dns_name(rest) => Ok(TargetSpec::Srv(rest.to_ascii_lowercase())),
             "srv" => Err(TargetError::Host),
             "flow" => Ok(TargetSpec::Flow(Name::new(rest)?)),
+            "stream" => Ok(TargetSpec::Stream(Box::new(ServiceUrl::of_stream(rest)?))),
+            "lookup" => Ok(TargetSpec::Lookup(Box::new(ServiceUrl::of_lookup(rest)?))),
             "number" if is_user(rest) => Ok(TargetSpec::Number(rest.to_owned())),
             "trunk" => match rest.split_once(':') {
                 Some((name, user)) if is_user(user) => {
@@ -274,6 +295,8 @@ impl fmt::Display for TargetSpec {
             TargetSpec::Sip(target) => write!(f, "{target}"),
             TargetSpec::Srv(domain) => write!(f, "srv:{domain}"),
             TargetSpec::Flow(name) => write!(f, "flow:{name}"),
+            TargetSpec::Stream(url) => write!(f, "stream:{url}"),
+            TargetSpec::Lookup(url) => write!(f, "lookup:{url}"),
             TargetSpec::Number(number) => write!(f, "number:{number}"),
             TargetSpec::Trunk { name, user } => write!(f, "trunk:{name}:{user}"),
             TargetSpec::Scheduled(it) => {
@@ -291,8 +314,20 @@ pub enum TargetError {
     #[error("a target starts with `sip:` or `sips:`")]
     Scheme,
     /// None of the forms of a delivery entry.
-    #[error("a target is `account:N`, `sip:…`, `srv:DOMAIN`, `flow:NAME`, `number:…` or `trunk:NAME:USER`")]
+    #[error(
+        "a target is `account:N`, `sip:…`, `srv:DOMAIN`, `flow:NAME`, `number:…`, `trunk:NAME:USER`, `stream:URL` or `lookup:URL`"
+    )]
     Spec,
+    /// No URL of a WebSocket.
+    #[error(
+        "a stream is `wss://HOST/PATH` or `ws://…`, with spaces and other characters than ASCII percent-encoded"
+    )]
+    Stream,
+    /// No URL of a web service.
+    #[error(
+        "a look-up is `https://HOST/PATH` or `http://…`, with spaces and other characters than ASCII percent-encoded"
+    )]
+    Lookup,
     /// Other words follow the target.
     #[error("only `during SCHEDULE` or `outside SCHEDULE` may follow a target")]
     Condition,
@@ -322,7 +357,7 @@ pub enum TargetError {
     Name(#[from] NameError),
 }
 
-fn host_and_port(text: &str) -> Result<(Host, Option<u16>), TargetError> {
+pub(crate) fn host_and_port(text: &str) -> Result<(Host, Option<u16>), TargetError> {
     // A colon inside the brackets of an IPv6 address separates no port.
     let after_bracket = text.rfind(']').map_or(0, |at| at + 1);
     let (host, port) = match text.get(after_bracket..).and_then(|tail| tail.rfind(':')) {

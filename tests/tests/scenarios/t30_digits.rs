@@ -144,6 +144,7 @@ impl Relay {
             silence: None,
             tap: Tap::default(),
             digits: Some(digits),
+            audio: None,
         };
         let session = RelaySession::new(Instant::ZERO, RelayId(1), entry);
         Relay { session, caller: at(2, 4_000), sequence: 0 }

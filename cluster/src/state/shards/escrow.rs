@@ -198,6 +198,7 @@ pub(crate) fn may_admit(state: &State, shard: ShardId, admit: &Admit, tokens: &B
     };
     !admit.emergency
         && tokens.keys().filter_map(|it| grants.get(it)).all(|grant| grant.recalled_at.is_none())
+        && admit.key.branch != call::InviteKey::PLACED
         && target.redirected.is_none() && target.forwarded.is_none()
 // An outline can't record that its caller is withheld.
 && !admit.facts.is_withheld()
@@ -256,7 +257,8 @@ fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
 
 /// For how many more calls all limits of a trunk or gateway have room, lent or not.
 fn room(state: &State, scope: &Scope) -> u32 {
-    let used = state.slots.used(scope) as u32;
+    // A freed channel goes to a caller in a queue.
+    let used = state.slots.used(scope) as u32 + state.calls.queues().ahead(scope, None, || usize::MAX);
     let slots = slots::limit(&state.resources, scope).map_or(u32::MAX, |limit| limit.saturating_sub(used));
     let Some(trunk) = trunk_of(scope).and_then(|name| state.resources.trunks.get(name)) else { return slots };
     slots.min(state.windows.get(&trunk.name).unwrap_or(&Windows::default()).room(state.time, &trunk.limits))

@@ -83,6 +83,7 @@ impl Walk<'_> {
                     .into_iter()
                     .for_each(|trunk| self.follow_all(trunk, &trunk.delivery.targets));
             }
+            TargetSpec::Stream(_) | TargetSpec::Lookup(_) => {}
             TargetSpec::Flow(name) => {
                 let Some(flow) = resources.flows.get(name) else { return };
                 for step in Step::read_all(&flow.steps) {

@@ -1,5 +1,7 @@
 //! The ids, parties, settings and addresses of a call, from which its messages are built.
 
+use crate::record::InviteKey;
+use machine::WallTime;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,6 +54,11 @@ pub(crate) struct Identity {
     connected: Sides<[u32; 2]>,
     /// Whether the callee is a carrier to which a trunk has forwarded the call.
     is_forwarded_outside: bool,
+    is_emergency: bool,
+    /// Whether the API has placed the call.
+    is_placed: bool,
+    /// The day of its INVITE, counted from 1970.
+    day: u16,
 }
 
 impl Identity {
@@ -75,6 +82,9 @@ impl Identity {
             numbers,
             connected: Sides::default(),
             is_forwarded_outside: false,
+            is_emergency: false,
+            is_placed: false,
+            day: 0,
         }
     }
 
@@ -154,6 +164,20 @@ impl Identity {
         self.callee = None;
     }
 
+    pub const fn is_emergency(&self) -> bool {
+        self.is_emergency
+    }
+
+    /// Whether the API has placed the call, and its caller's leg still leads nowhere.
+    pub fn is_placed(&self) -> bool {
+        self.is_placed && self.added(Side::Ingress).is_none_or(|it| it.number == 0)
+    }
+
+    /// The start of the day on which the call began.
+    pub fn started_on(&self) -> WallTime {
+        WallTime(i64::from(self.day) * DAY_MS)
+    }
+
     pub const fn is_withheld(&self) -> bool {
         self.is_withheld
     }
@@ -197,6 +221,8 @@ impl Identity {
         self.numbers =
             Sides { ingress: caller.unwrap_or_default().into(), egress: admit.plan.called.as_str().into() };
         self.is_withheld = admit.caller.private;
+        (self.is_emergency, self.is_placed) = (admit.emergency, admit.key.branch == InviteKey::PLACED);
+        self.day = u16::try_from(admit.started_at.0 / DAY_MS).unwrap_or_default();
         self.note_connected(Side::Ingress, &admit.caller);
         self.connected.egress = [digest(&admit.plan.called), 0];
         self.transfers_before = admit.facts.link.map_or(0, |link| link.depth);
@@ -446,6 +472,8 @@ impl Identity {
 fn digest(text: &str) -> u32 {
     text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
+
+const DAY_MS: i64 = 86_400_000;
 
 /// Larger requests go by TCP, where the target takes it.
 const DATAGRAM_MAX: usize = 1_300;

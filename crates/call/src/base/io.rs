@@ -2,15 +2,16 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use env::{RelayEntry, Speech};
+use env::{Attachment, AttachmentEvent, RelayEntry, Speech};
 use machine::{Instant, WallTime};
 use passport::{Attestation, Verstat};
 use sip::OwnedMessage;
-use trunk::{Hop, Party, Wanted};
+use trunk::{Hop, Party, ServiceUrl, Wanted};
 
-use crate::base::order::Order;
+use crate::base::order::Control;
 use crate::record::{CallCommand, Flow, LegQuality, Mark, Outcome, Ports, Side};
 use crate::wire::ports::Ranges;
 
@@ -86,8 +87,14 @@ pub enum Input {
     PeerLocated(Arc<str>, Vec<Hop>),
     /// An operator, or a node that drains, ends the call.
     Hangup(&'static str),
-    /// An operator transfers the call.
-    Transfer(Box<Order>),
+    /// An order of the API.
+    Control(Box<Control>),
+    /// The answer to `Output::Ask` for an attempt: the body of a 2xx, if there was one.
+    Routed(u16, Option<Vec<u8>>),
+    /// The caller waits in a queue, and its turn has come.
+    Turn,
+    /// The file or the stream with this number has news.
+    Attachment(u16, AttachmentEvent),
     /// The relay latched onto the address that a peer really sends a stream from.
     Latched(Side, u8, SocketAddr),
     /// The answer to `RelayChange::Count`.
@@ -159,12 +166,29 @@ pub enum Output {
         /// Decides among weights.
         draw: u64,
     },
+    /// Send a request to a web service; the answer comes back as `Input::Routed`.
+    Ask(Box<Question>),
     /// Change the media relay.
     Relay(RelayChange),
     /// Report an event for logs and metrics.
     Event(Event),
     /// The call is over: drop it. These cached messages answer later retransmissions.
     Ended(Vec<Remains>),
+}
+
+/// The POST of a `lookup:` target.
+#[derive(Debug)]
+pub struct Question {
+    /// The attempt that it belongs to.
+    pub attempt: u16,
+    /// The web service.
+    pub url: ServiceUrl,
+    /// The facts of the call, as JSON.
+    pub body: Vec<u8>,
+    /// The value of `Banyan-Signature`.
+    pub signature: String,
+    /// The time after which the answer is of no use.
+    pub timeout: Duration,
 }
 
 /// A final response, or the ACK to one, cached for retransmissions after the call is gone (timers D, J, K).
@@ -194,6 +218,12 @@ pub enum RelayChange {
     /// The peer of this side sent a digit by INFO, with its duration in milliseconds: send it to the far side on this
     /// stream.
     Press(u8, Side, char, u16),
+    /// Send a digit of so many milliseconds to a side, on this stream.
+    SendDigit(u8, Side, char, u16),
+    /// Add or change the attachment with this number on a stream; `None` removes it.
+    Attach(u8, u16, Option<Box<Attachment>>),
+    /// Keep a stream's audio from recorders, files and listeners, or end that.
+    Pause(u8, bool),
     /// Report which peers have sent media, as `Input::Counted`.
     Count,
     /// Report when the last packet arrived, as `Input::LastPacket`; or call `Call::heard_again` if that is not known.

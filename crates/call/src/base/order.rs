@@ -1,10 +1,62 @@
-//! A transfer that an operator orders.
+//! The orders that the API gives to a call.
+
+use serde::{Deserialize, Serialize};
+use trunk::settings::RecordingFormat;
+use trunk::{Name, ServiceUrl, TargetSpec};
 
 use crate::record::Side;
 use crate::record::id::CallId;
 
-/// A transfer that an operator orders.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// One order. It is repeated until the call's record shows it, and carried out once.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Control {
+    /// Tells it from the call's other orders.
+    pub id: u64,
+    /// The tenant that gives it; `None` for the operator.
+    pub tenant: Option<Name>,
+    /// What is to be done.
+    pub action: Action,
+}
+
+/// What an order asks for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// Replace a leg.
+    Transfer(Order),
+    /// Take the caller of a flow or a bot to this target.
+    Connect(TargetSpec),
+    /// Play the prompt of this name to a side.
+    Play(Side, String),
+    /// Send these DTMF digits to a side.
+    Digits(Side, String),
+    /// Begin a recording for this tenant.
+    Record(RecordingFormat, Option<Name>),
+    /// Keep audio from all recordings and listeners, or end that.
+    Pause(bool),
+    /// Attach a listener to the caller's track, the other one, or both.
+    Listen(ServiceUrl, [bool; 2]),
+    /// Detach the listeners.
+    StopListening,
+}
+
+impl Action {
+    /// Its name in events and in the audit log.
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Action::Transfer(_) | Action::Connect(_) => "transfer",
+            Action::Play(..) => "play",
+            Action::Digits(..) => "digits",
+            Action::Record(..) => "record",
+            Action::Pause(true) => "pause",
+            Action::Pause(false) => "resume",
+            Action::Listen(..) => "stream",
+            Action::StopListening => "stop-stream",
+        }
+    }
+}
+
+/// A transfer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Order {
     /// The leg that leaves the call. Its party is the transferor.
     pub side: Side,
@@ -12,32 +64,13 @@ pub struct Order {
     pub target: Target,
 }
 
-impl Order {
-    /// Its form between nodes: the side, the kind of target, and the target as text.
-    pub fn to_bytes(&self) -> Vec<u8> {
-        let (kind, target) = match &self.target {
-            Target::Number(number) => (0, number.clone()),
-            Target::Call(call) => (1, call.to_string()),
-        };
-        [&[u8::from(self.side == Side::Egress), kind], target.as_bytes()].concat()
-    }
-
-    /// Reads that form.
-    pub fn from_bytes(bytes: &[u8]) -> Option<Order> {
-        let (&[side, kind], target) = bytes.split_first_chunk()?;
-        let target = match kind {
-            0 => Target::Number(String::from_utf8(target.to_vec()).ok()?),
-            _ => Target::Call(CallId::from_hex(target)?),
-        };
-        Some(Order { side: if side == 0 { Side::Ingress } else { Side::Egress }, target })
-    }
-}
-
 /// The target of an ordered transfer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Target {
     /// A number, as the transferor would dial it.
     Number(String),
     /// The far party of another call of the transferor.
     Call(CallId),
+    /// A target as in `delivery`.
+    Spec(TargetSpec),
 }

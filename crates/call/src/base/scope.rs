@@ -70,6 +70,8 @@ pub(crate) enum Waiting {
     Transfer(Option<Box<(OwnedMessage, Flow)>>),
     /// No target of the IVR answered.
     Ivr,
+    /// A change of the services.
+    Services,
     End,
 }
 

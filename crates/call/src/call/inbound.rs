@@ -26,6 +26,11 @@ use crate::wire::voucher::VOUCHER;
 
 impl Call {
     pub(super) fn receive(&mut self, message: OwnedMessage, flow: Flow) {
+        let other = match self.serving() {
+            Some(mut serving) => serving.receive(message, flow),
+            None => Some(message),
+        };
+        let Some(message) = other else { return };
         let may_be_of_transfer = self.transfers.is_some()
             || (message.view().is_request() && message.view().find(VOUCHER).is_some());
         let other =
@@ -196,6 +201,7 @@ impl Call {
     }
 
     pub(super) fn unreachable(&mut self, flow: Flow) {
+        self.services.iter_mut().for_each(|it| it.unreachable(self.cx.now(), flow));
         let invite = self.dialer.as_mut().and_then(|it| it.invite_mut());
         if let Some(invite) =
             invite.filter(|it| (it.flow().remote, it.flow().transport) == (flow.remote, flow.transport))
@@ -317,7 +323,7 @@ impl Call {
     }
 
     /// An ACK: of our 200, of a refusal, or of the response to a re-INVITE.
-    fn receive_ack(&mut self, ack: &OwnedMessage) {
+    pub(super) fn receive_ack(&mut self, ack: &OwnedMessage) {
         let Call { cx, media, dialogs, invitation, .. } = self;
         let Some(invitation) = invitation.as_mut().filter(|it| it.is_named_by(&ack.view())) else {
             dialogs.receive_ack(cx, media, ack);

@@ -1,9 +1,11 @@
 //! The state machine of one call: its parts, the dispatch of inputs to them, and its termination.
 
+mod control;
 mod inbound;
 mod restore;
 mod ringing;
 
+use crate::services::Services;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,6 +57,7 @@ pub struct Call {
     /// Requests that came early.
     deferred: Deferred,
     transfers: Option<Box<Transfers>>,
+    services: Option<Box<Services>>,
 }
 
 impl Call {
@@ -104,8 +107,9 @@ impl Call {
     }
 
     fn empty(cx: Scope, media: Media) -> Call {
-        let (invitation, dialer, application, dialogs, abandoned, deferred, transfers) = Default::default();
-        Call { cx, invitation, dialer, application, dialogs, abandoned, media, deferred, transfers }
+        let (invitation, dialer, application, dialogs, abandoned, deferred, transfers, services) =
+            Default::default();
+        Call { cx, invitation, dialer, application, dialogs, abandoned, media, deferred, transfers, services }
     }
 
     /// The call's id.
@@ -139,7 +143,10 @@ impl Call {
             Input::Applied(outcome) => self.applied(outcome),
             Input::Unreachable(flow) => self.unreachable(flow),
             Input::Located(hops) => self.dial(|dialer, cx, media| dialer.located(cx, media, hops)),
-            Input::PeerLocated(name, hops) => dialogs.peer_located(cx, &name, &hops),
+            Input::PeerLocated(name, hops) => {
+                dialogs.peer_located(cx, &name, &hops);
+                self.services.iter_mut().for_each(|it| it.located(&name, &hops));
+            }
             Input::Hangup(reason) => self.hang_up(Hangup::ours(reason)),
             Input::Latched(side, stream, address) => media.latched(cx, side, stream, address),
             Input::Counted { ingress, egress } => dialogs
@@ -164,10 +171,21 @@ impl Call {
             Input::Mark(mark) => Media::record_mark(cx, mark),
             Input::Forged => cx.note("srtp-forged"), // Packets with a wrong tag: the call stays.
             Input::Quality { ingress, egress } => self.measured(ingress, egress),
-            Input::Said(number, was_found) => self.run(|it| it.played(number, was_found)),
+            Input::Said(number, was_found) => {
+                self.serving().into_iter().for_each(|mut it| it.played(number, was_found));
+                self.run(|it| it.played(number, was_found));
+            }
             Input::Typed(side, digit, ms) => dialogs.send_digit(cx, side.other(), digit, ms),
             Input::Digit(digit) => self.run(|it| it.receive(IvrEvent::Digit(digit))),
-            Input::Transfer(order) => self.transferring().order(*order),
+            Input::Control(order) => self.control(&order),
+            Input::Routed(attempt, body) => {
+                self.dial(|dialer, cx, _| dialer.routed(cx, attempt, body.as_deref()))
+            }
+            Input::Turn => self.run(|it| it.turn()),
+            Input::Attachment(number, event) => {
+                self.serving().into_iter().for_each(|mut it| it.attachment_event(number, event));
+                self.run(|it| it.bot_event(number, event));
+            }
         }
         self.settle();
     }
@@ -256,6 +274,8 @@ impl Call {
             self.dialer.as_ref().and_then(|it| it.invite()?.poll_timeout()),
             self.dialogs.poll_timeout(),
             self.abandoned.poll_timeout(),
+            self.services.as_ref().and_then(|it| it.poll_timeout(&self.cx)),
+            self.application.as_ref().and_then(|it| it.poll_timeout(&self.cx)),
         ];
         deadlines.into_iter().flatten().min().filter(|_| !matches!(self.cx.stage(), Stage::Gone))
     }
@@ -278,7 +298,7 @@ impl Call {
             Waiting::Refuse => self.refused(None),
             Waiting::Attempt(_) => self.attempt_granted(outcome),
             Waiting::Identified(target) => self.identified(target),
-            Waiting::Lazy => {}
+            Waiting::Lazy | Waiting::Services => {}
             Waiting::Progress(progress) => {
                 if let Some(mut ringing) = self.ringing() {
                     ringing.progress_recorded(*progress);
@@ -346,10 +366,14 @@ impl Call {
         }
     }
 
-    /// Lets the application and the transfers react to the call's new state.
+    /// Lets the application, the transfers and the services react to the call's new state.
     fn tend(&mut self) {
+        self.connect_placed();
         self.run(|it| it.tend());
         while let Some(hangup) = self.transfers.is_some().then(|| self.transferring().tend()).flatten() {
+            self.hang_up(hangup);
+        }
+        while let Some(hangup) = self.serving().and_then(|mut it| it.tend()) {
             self.hang_up(hangup);
         }
     }
@@ -368,6 +392,7 @@ impl Call {
             self.invitation.is_some()
                 || self.cx.waiting().next().is_some()
                 || self.transfers.as_ref().is_some_and(|it| it.is_busy())
+                || self.services.as_ref().is_some_and(|it| it.is_busy())
         };
         if self.cx.is_over() && !has_requests && !is_busy() {
             self.cx.finish(self.dialogs.exchanges().remains(&self.cx));
@@ -385,6 +410,7 @@ impl Call {
     fn vanish(&mut self) {
         self.media.release(&mut self.cx);
         self.cx.forsake();
+        self.services = None;
         (self.invitation, self.dialer, self.dialogs, self.abandoned, self.deferred, self.transfers) =
             Default::default();
     }

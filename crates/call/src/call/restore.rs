@@ -1,5 +1,6 @@
 //! Continues a call from its committed record.
 
+use crate::services::Services;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -79,10 +80,16 @@ impl Call {
                     (*acked, time.since(record.moments.answered)),
                     has_other_ports,
                 );
+                call.services =
+                    record.services.as_ref().map(|it| Services::restore(&call.cx, &call.media, it, time));
+                call.serving().into_iter().for_each(|mut it| it.resume());
                 call.restore_answered_application(time, record, *acked);
             }
         }
         record.transfers.iter().for_each(|transfers| call.transferring().restore(transfers));
+        if matches!(record.phase, Phase::Answered { .. }) && call.cx.is_active() {
+            call.start_recordings();
+        }
         call.tend();
         call
     }

@@ -130,7 +130,7 @@ impl Call {
         }
     }
 
-    /// Starts the IVR flow that is the granted target.
+    /// Starts the IVR flow or the voice bot that is the granted target.
     fn begin_application(&mut self) {
         let Call { cx, dialogs, application, dialer: Some(dialer), .. } = self else { return };
         let Some(begun) = Application::begin(cx, dialer, application.as_deref()) else {
@@ -149,7 +149,7 @@ impl Call {
             100 => {}
             101..200 => {
                 if self.ringing().is_some_and(|mut it| it.progress(status, &with_tag(message), flow)) {
-                    self.application.iter().for_each(|it| it.stop_playback(&mut self.cx));
+                    self.application.iter_mut().for_each(|it| it.stop_playback(&mut self.cx));
                 }
             }
             200..300 => self.answered(message, flow),
@@ -194,6 +194,7 @@ impl Call {
         if planted("invite-before-attempt") && matches!(outcome, Outcome::Target(_)) {
             return;
         }
+        self.application.iter_mut().for_each(|it| it.set_limited(matches!(outcome, Outcome::Limited(_))));
         let was_redirected = self.dialer.as_ref().is_some_and(|it| it.was_redirected());
         self.leave_attempt();
         self.dialogs.answer_left_callee(&mut self.cx);
@@ -354,8 +355,8 @@ impl Call {
             return;
         };
         cx.timers().clear(CallTimer::Uncommitted);
-        let left = application.take_if(|_| !dialogs.legs().has_application());
-        left.iter().for_each(|it| it.stop_playback(cx));
+        let mut left = application.take_if(|_| !dialogs.legs().has_application());
+        left.iter_mut().for_each(|it| it.stop_playback(cx));
         let lasted = left.and_then(|it| it.lasted(cx.now()));
         if lasted.is_none() {
             cx.report(Event::Answered);
@@ -377,8 +378,9 @@ impl Call {
             }
             Some(_) => self.send_ok(),
         }
-        if let Some(hangup) = hangup {
-            self.hang_up(*hangup);
+        match hangup {
+            Some(hangup) => self.hang_up(*hangup),
+            None => self.start_recordings(),
         }
     }
 

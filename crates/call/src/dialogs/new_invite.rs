@@ -221,9 +221,10 @@ impl<'a> NewInvite<'a> {
             History::of(invite, parties, own.unwrap_or_default(), (self.is_carrier, &passage))
         });
         let wanted = target.redirected.as_ref().map_or(&[][..], |redirected| &redirected.headers);
+        let looked_up = target.headers.as_deref().unwrap_or_default();
         let is_wanted = |header: &Header<'_>| {
             let name = std::str::from_utf8(header.name).unwrap_or_default();
-            wanted.iter().any(|(wanted, _)| is_same_header(wanted, name))
+            wanted.iter().chain(looked_up).any(|(wanted, _)| is_same_header(wanted, name))
         };
         let is_written = |header: &Header<'_>| {
             signature.replaces(header)
@@ -243,7 +244,7 @@ impl<'a> NewInvite<'a> {
         if let Some(replaces) = invite.find(b"Replaces").filter(|_| is_own) {
             writer.named(b"Replaces", &[replaces]);
         }
-        for (name, value) in wanted.iter().filter(|(name, _)| may_hear(self.callee, name)) {
+        for (name, value) in wanted.iter().chain(looked_up).filter(|(name, _)| may_hear(self.callee, name)) {
             writer.named(name.as_bytes(), &[value.as_bytes()]);
         }
         if let Some(history) = &history {

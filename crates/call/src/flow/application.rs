@@ -3,6 +3,8 @@
 //! Until the IVR answers, the caller waits as for any callee. From then on its leg is bridged to the application. To
 //! connect the caller, the application starts a dialer; the callee that answers takes its place on the bridge.
 
+use crate::flow::bot::Bot;
+use crate::flow::queue::Wait;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +13,7 @@ use env::Sound;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
 use sip::{Framing, Method, OwnedMessage};
-use trunk::{InFlow, Target};
+use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
 
 use crate::base::io::RelayChange;
 use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
@@ -37,35 +39,61 @@ const NO_ATTEMPT: u16 = u16::MAX;
 /// The application of a call.
 #[derive(Debug)]
 pub(crate) struct Application {
-    ivr: Ivr,
+    pub(super) ivr: Ivr,
     /// The state last proposed for the call record.
-    recorded: Option<IvrState>,
+    pub(super) recorded: Option<IvrState>,
     /// The admission, with every target that the IVR has dialled since.
-    admit: Arc<Admit>,
+    pub(super) admit: Arc<Admit>,
     /// An instant, and the time that had passed by then since the IVR answered.
     answered: Option<(Instant, Duration)>,
     /// The stream and the number of the last playback.
     playback: Option<(u8, u32)>,
     /// The result of the last attempt, once it has ended.
-    ended: Option<AttemptEnd>,
+    pub(super) ended: Option<AttemptEnd>,
     /// The action to run once the failure to connect is committed.
     next: Option<Act>,
     /// The part of the prompt that was played before the takeover.
     played: Duration,
+    /// While a voice bot has the call.
+    pub(super) bot: Option<Bot>,
+    /// While the caller is in a queue.
+    pub(super) wait: Option<Box<Wait>>,
+    /// Whether the last targets were not called at all, because a limit was reached.
+    pub(super) was_limited: bool,
+    /// Without a flow: the target that is to be called again, after a move to another home.
+    again: Option<u16>,
 }
 
 impl Application {
-    /// The application for the flow that a dialer has reached. It follows `before`, unless it can't be begun.
+    /// The application for the flow or the voice bot that a dialer has reached. It follows `before`, unless it can't be begun.
+    /// A bot is a part of the step that has called it.
     pub fn begin(cx: &Scope, dialer: &Dialer, before: Option<&Application>) -> Option<Application> {
-        let target = dialer.target()?;
-        let ivr = Ivr::begin(
-            cx.resources().flows.get(target.flow()?)?,
-            target.party.name(),
-            before.map(|it| &it.ivr),
-        )?;
+        let (target, owner) = (dialer.target()?, dialer.target()?.party.name());
+        let bot = target.stream().and(dialer.target_index()).map(|target| Bot { target, attached: None });
+        let ivr = if bot.is_some() {
+            let mut ivr = before.map_or_else(|| Ivr::without_flow(owner), |it| it.ivr.clone());
+            (ivr.state.connecting, ivr.state.queue) = (true, None);
+            ivr
+        } else {
+            Ivr::begin(cx.resources().flows.get(target.flow()?)?, owner, before.map(|it| &it.ivr))?
+        };
         let (answered, playback) = (before.and_then(|it| it.answered), before.and_then(|it| it.playback));
-        let (admit, played) = (dialer.admit().clone(), Duration::ZERO);
-        Some(Application { ivr, recorded: None, admit, answered, playback, ended: None, next: None, played })
+        let (recorded, ended, next, played, wait, was_limited, again) = Default::default();
+        let admit = dialer.admit().clone();
+        Some(Application {
+            ivr,
+            recorded,
+            admit,
+            answered,
+            playback,
+            ended,
+            next,
+            played,
+            bot,
+            wait,
+            was_limited,
+            again,
+        })
     }
 
     /// The application in a record, if there is one.
@@ -76,7 +104,15 @@ impl Application {
             (state.step, state.connecting, state.since) = (0, false, time);
         }
         let is_acked = matches!(record.phase, Phase::Answered { acked: true, .. });
+        let at_bot = record
+            .attempts
+            .last()
+            .filter(|_| state.connecting && record.target().is_some_and(|it| it.stream().is_some()));
         Some(Application {
+            bot: at_bot.map(|it| Bot { target: it.target, attached: None }),
+            wait: state.queue.as_ref().map(|place| Box::new(Wait::new(cx.now(), time.since(place.since)))),
+            was_limited: false,
+            again: None,
             played: time.since(state.since) * u32::from(is_acked),
             ivr: Ivr::resume(cx.resources().flows.get(&recorded.flow).map(|flow| &**flow), state, is_acked),
             recorded: Some(recorded),
@@ -95,7 +131,31 @@ impl Application {
 
     /// Whether a target is being dialled.
     pub const fn is_connecting(&self) -> bool {
-        self.ivr.state.connecting && self.next.is_none()
+        self.ivr.state.connecting && self.next.is_none() && self.bot.is_none()
+    }
+
+    /// Whether no target is being dialled or has just failed.
+    pub(super) const fn is_idle(&self) -> bool {
+        !self.ivr.state.connecting && self.next.is_none()
+    }
+
+    pub const fn has_bot(&self) -> bool {
+        self.bot.is_some()
+    }
+
+    /// The trunk whose call it is.
+    pub const fn owner(&self) -> &Name {
+        &self.ivr.state.owner
+    }
+
+    /// Notes whether the proposed attempt was refused by a limit.
+    pub const fn set_limited(&mut self, was_limited: bool) {
+        self.was_limited = was_limited;
+    }
+
+    /// The next deadline of a caller that waits in a queue.
+    pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
+        self.wait.as_ref().filter(|_| self.is_idle() && self.ivr.answered && cx.is_answered())?.poll_timeout()
     }
 
     /// The time since the IVR answered the caller, if it did.
@@ -104,7 +164,8 @@ impl Application {
     }
 
     /// Stops playback, because the callee sends early media or has answered.
-    pub fn stop_playback(&self, cx: &mut Scope) {
+    pub fn stop_playback(&mut self, cx: &mut Scope) {
+        self.wait.iter_mut().for_each(|wait| wait.is_silent = true);
         if let Some((stream, _)) = self.playback {
             cx.relay(RelayChange::Speak(stream, None));
         }
@@ -136,6 +197,15 @@ impl Runner<'_> {
         if self.app.next.is_some() || !(self.cx.is_trying() || self.cx.is_answered()) {
             return None;
         }
+        if self.app.bot.is_some() || self.app.again.is_some() {
+            self.app.ivr.answered |= event == IvrEvent::Answered;
+            return match self.app.again.take_if(|_| self.app.ivr.answered) {
+                Some(target) => self.dial_from(target),
+                None => (self.app.bot.is_some() && matches!(event, IvrEvent::Begun | IvrEvent::Answered))
+                    .then(|| self.serve_bot())
+                    .flatten(),
+            };
+        }
         let act = self.app.ivr.handle(event);
         if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
             self.record(Waiting::Lazy);
@@ -145,7 +215,7 @@ impl Runner<'_> {
         next
     }
 
-    fn record(&mut self, waiting: Waiting) {
+    pub(super) fn record(&mut self, waiting: Waiting) {
         self.app.recorded = Some(self.app.ivr.state.clone());
         self.cx.propose(Change::Ivr(Box::new(self.app.ivr.state.clone())), waiting);
     }
@@ -156,6 +226,10 @@ impl Runner<'_> {
             self.cx.note("prompt-missing");
         }
         self.app.playback.filter(|(_, last)| *last == number)?;
+        if self.app.wait.is_some() {
+            self.play_music();
+            return None;
+        }
         self.receive(IvrEvent::Played)
     }
 
@@ -166,33 +240,40 @@ impl Runner<'_> {
             || self.invitation.is_some()
             || self.dialogs.is_rehoming()
         {
-            return None;
+            return self.tend_queue();
         }
         self.app.answered.get_or_insert((self.cx.now(), Duration::ZERO));
         self.receive(IvrEvent::Answered)
     }
 
-    fn perform(&mut self, act: Act) -> Option<Next> {
+    pub(super) fn perform(&mut self, act: Act) -> Option<Next> {
+        if self.app.ivr.state.queue.is_none() {
+            self.app.wait = None;
+        }
         match act {
             Act::Wait => {}
             Act::Answer => return self.answer().err().map(Next::Refuse),
-            Act::Play(name) => {
-                let owner = self.cx.resources().trunks.get(&self.app.ivr.state.owner);
-                let tenant = owner.and_then(|it| it.tenant.as_ref()).map(ToString::to_string);
-                self.play(Sound::Prompt { name, tenant, from: self.app.played.saturating_sub(REPEATED) })
-            }
+            Act::Play(name) => self.play(Sound::Prompt {
+                name,
+                tenant: self.tenant(),
+                from: self.app.played.saturating_sub(REPEATED),
+            }),
+            Act::Queue(queue) => self.wait_in(queue),
             Act::Listen(patience) => {
                 self.play(Sound::Silence);
                 self.cx.set_timer(CallTimer::Digits, patience);
             }
             Act::Connect(connect) => {
-                return self
-                    .dial(self.in_flow().connected(self.cx.resources(), &connect.targets), connect.ring);
+                return self.dial(
+                    self.in_flow(self.app.ivr.has_queue()).connected(self.cx.resources(), &connect.targets),
+                    connect.ring,
+                );
             }
             Act::Fallout => {
                 let flow = self.cx.resources().flows.get(&self.app.ivr.state.flow);
                 return self.dial(
-                    flow.map(|it| self.in_flow().given_back(self.cx.resources(), it)).unwrap_or_default(),
+                    flow.map(|it| self.in_flow(false).given_back(self.cx.resources(), it))
+                        .unwrap_or_default(),
                     None,
                 );
             }
@@ -255,13 +336,35 @@ impl Runner<'_> {
         None
     }
 
+    /// The tenant whose prompts take precedence.
+    pub(super) fn tenant(&self) -> Option<String> {
+        Some(self.cx.resources().trunks.get(self.app.owner())?.tenant.as_ref()?.to_string())
+    }
+
+    /// Takes the caller to a target that the API names. If that does not answer, the next step follows.
+    pub fn connect(&mut self, spec: &TargetSpec, is_restricted: bool) -> Result<Option<Next>, &'static str> {
+        if !self.cx.is_answered() || !self.app.ivr.answered || self.app.next.is_some() {
+            return Err("a target is being called; try again in a moment");
+        }
+        let targets = Chosen { spec, is_restricted }.targets(self.cx.resources(), &self.in_flow(false));
+        if targets.is_empty() {
+            return Err("the trunk may not call this target, or it leads nowhere");
+        }
+        self.leave_bot();
+        self.cx.timers().clear(CallTimer::Digits);
+        (self.app.ivr.state.connecting, self.app.ivr.state.queue, self.app.wait) = (true, None, None);
+        self.record(Waiting::Lazy);
+        Ok(self.dial(targets, None))
+    }
+
     /// The context that decides where the IVR may route the call.
-    fn in_flow(&self) -> InFlow<'_> {
+    pub(super) fn in_flow(&self, is_before_queue: bool) -> InFlow<'_> {
         let (admit, state) = (&self.app.admit, &self.app.ivr.state);
         let target = admit.plan.targets.iter().rfind(|it| it.flow() == Some(state.flow.as_str()));
         InFlow {
             is_failover: target.is_some_and(|it| it.is_failover && it.slots.is_empty()),
-            ingress: self.cx.caller(),
+            ingress: Some(self.cx.caller()).filter(|_| !admit.ingress.is_internal()),
+            is_before_queue,
             owner: &state.owner,
             called: &admit.plan.called,
             routing: trunk::Routing {
@@ -272,7 +375,7 @@ impl Runner<'_> {
     }
 
     /// Calls the first of these that can be reached.
-    fn dial(&mut self, targets: Vec<Target>, ring: Option<Duration>) -> Option<Next> {
+    pub(super) fn dial(&mut self, targets: Vec<Target>, ring: Option<Duration>) -> Option<Next> {
         if targets.is_empty() {
             self.cx.note("flow-without-target");
             return self.receive(IvrEvent::Unconnected);
@@ -287,7 +390,9 @@ impl Runner<'_> {
     pub fn park(&mut self) -> Option<()> {
         let caller = self.dialogs.legs().with_role(Role::Caller).filter(|_| self.cx.is_answered())?.flow();
         let invite = OwnedMessage::parse(self.app.admit.invite.clone(), Framing::Datagram).ok()?;
-        self.play(Sound::Ringing);
+        if self.app.wait.as_ref().is_none_or(|it| it.is_silent) {
+            self.play(Sound::Ringing);
+        }
         *self.dialer = Some(Dialer::new(self.app.admit.clone(), invite, caller));
         self.dialogs.legs_mut().unbridge();
         self.media.suspend();
@@ -332,7 +437,7 @@ impl Runner<'_> {
     }
 
     /// Plays audio to the caller and listens for DTMF.
-    fn play(&mut self, sound: Sound) {
+    pub(super) fn play(&mut self, sound: Sound) {
         let number = self.app.playback.map_or(1, |(_, last)| last + 1);
         if let Some((stream, speech)) = playback::to(self.cx, self.media, Side::Ingress, (number, sound), b"")
         {
@@ -344,8 +449,10 @@ impl Runner<'_> {
     /// Restarts the step after a move to another home. The dialled target would respond to the lost address, so its
     /// INVITE is cancelled; the step restarts once the caller has our new address.
     pub fn begin_step_again(&mut self, record: &CallRecord) {
-        if std::mem::take(&mut self.app.ivr.state.connecting) {
+        if self.app.is_connecting() {
             self.dialogs.cancel_stray(self.cx, record);
+            self.app.again = self.app.ivr.state.without_flow.and(record.attempts.last()).map(|it| it.target);
+            self.app.ivr.state.connecting = self.app.again.is_some();
         }
         self.app.ivr.answered = false;
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use trunk::{Choice, Connect, Flow, Gather, Name, Step};
+use trunk::{Choice, Connect, Flow, Gather, Name, Queue, Step};
 
 use crate::record::IvrState;
 
@@ -44,6 +44,8 @@ pub(crate) enum Act {
     Listen(Duration),
     /// Dial a target.
     Connect(Connect),
+    /// Wait in a queue.
+    Queue(Box<Queue>),
     /// The call is handed back.
     Fallout,
     /// It ends.
@@ -67,8 +69,32 @@ impl Ivr {
         (flows < FLOWS_MAX).then(|| Ivr::resume(Some(flow), state, before.is_some_and(|it| it.answered)))
     }
 
+    /// A call that comes to a voice bot without a flow.
+    pub fn without_flow(owner: &Name) -> Ivr {
+        Ivr::resume(
+            None,
+            IvrState { without_flow: Some(()), ..IvrState::new(owner.clone(), owner.clone()) },
+            false,
+        )
+    }
+
+    /// Whether one of its steps is a queue.
+    pub fn has_queue(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::Queue(_)))
+    }
+
+    /// The caller leaves its queue, for these targets or else for the next step.
+    pub fn leave_queue(&mut self, overflow: Option<Connect>) -> Act {
+        self.state.queue = None;
+        match overflow {
+            Some(overflow) => self.connect(overflow),
+            None => self.go_on(),
+        }
+    }
+
     /// A call that was in a flow; `None`, if that was deleted meanwhile.
     pub fn resume(flow: Option<&Flow>, state: IvrState, answered: bool) -> Ivr {
+        let flow = flow.filter(|_| state.without_flow.is_none());
         let steps = flow.map(|flow| Step::read_all(&flow.steps)).unwrap_or_default();
         Ivr { steps, gives_back: flow.is_some_and(|flow| flow.fallout.is_some()), state, answered }
     }
@@ -86,7 +112,7 @@ impl Ivr {
             IvrEvent::Silence if !self.state.connecting => self.decide(),
             IvrEvent::Unconnected => {
                 self.state.connecting = false;
-                self.go_on()
+                if self.state.queue.is_some() { self.enter() } else { self.go_on() }
             }
             IvrEvent::Played | IvrEvent::Silence => Act::Wait,
         }
@@ -107,8 +133,13 @@ impl Ivr {
 
     /// Begins the step that it is at.
     fn enter(&mut self) -> Act {
+        if !matches!(self.step(), Some(Step::Queue(_))) {
+            self.state.queue = None;
+        }
         match self.step().cloned() {
-            Some(Step::Answer | Step::Play(_) | Step::Gather(_)) if !self.answered => Act::Answer,
+            Some(Step::Answer | Step::Play(_) | Step::Gather(_) | Step::Queue(_)) if !self.answered => {
+                Act::Answer
+            }
             Some(Step::Answer) => self.go_on(),
             Some(Step::Play(file)) => Act::Play(file),
             Some(Step::Gather(gather)) if self.is_enough(&gather) => self.decide(),
@@ -117,6 +148,7 @@ impl Ivr {
                 Act::Listen(if first { gather.timeout } else { gather.between })
             }
             Some(Step::Connect(connect)) => self.connect(connect),
+            Some(Step::Queue(queue)) => Act::Queue(queue),
             Some(Step::Hangup(status)) => Act::Hangup(status),
             Some(Step::Fallout) | None => self.give_back(),
         }

@@ -1,5 +1,7 @@
 //! The IVR that runs a flow.
 
 pub(crate) mod application;
+mod bot;
 pub(crate) mod ivr;
+mod queue;
 mod session;

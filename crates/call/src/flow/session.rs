@@ -1,5 +1,6 @@
-//! The SDP of an IVR: one audio stream with G.711 and telephone events.
+//! The SDP of an IVR: one audio stream with a codec that the relay has, and telephone events.
 
+use crate::media::transcoding::events_for;
 use std::net::IpAddr;
 
 use bytes::Bytes;
@@ -35,11 +36,16 @@ pub(super) fn negotiate(
         true => (Bytes::from(offer(address)), Said::Offer),
         false => (Bytes::from(accepted(&allowed, address)?), Said::Answer(offered)),
     };
+    let is_costly = Session::parse(&own)
+        .is_ok_and(|it| it.audio().and_then(sdp::Media::codec).is_some_and(|it| law_of(it.name).is_none()));
+    if is_costly && !media.take_capacity(identity) {
+        return Err(reject::no_codec_capacity());
+    }
     let to_caller = media.describe(identity, Side::Ingress, &own, said)?;
     Ok((to_caller, Described::new(allowed, own)))
 }
 
-/// The answer to an offer: its first audio stream, with G.711 and telephone-event.
+/// The answer to an offer: its first audio stream, with G.711 or else G.722 or Opus, and telephone-event.
 fn accepted(offer: &[u8], address: IpAddr) -> Result<Vec<u8>, Answer> {
     let session = Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
     let (mut refused, mut payloads) = (Streams::default(), SmallVec::<[u8; 4]>::new());
@@ -53,9 +59,12 @@ fn accepted(offer: &[u8], address: IpAddr) -> Result<Vec<u8>, Answer> {
             continue;
         }
         let spoken = media.codecs().find(|codec| law_of(codec.name).is_some());
+        let spoken =
+            spoken.or_else(|| media.codecs().find(|codec| env::AudioCodec::from_name(codec.name).is_some()));
         let spoken = spoken.ok_or_else(|| reject::no_common_codec(&session))?;
-        let events = media.codecs().find(|it| it.is_telephone_event() && it.clock_rate == 8_000);
-        payloads.extend([spoken].into_iter().chain(events).map(|codec| codec.payload));
+        let events = events_for(media, spoken.clock_rate)
+            .filter(|it| [8_000, spoken.clock_rate].contains(&it.clock_rate));
+        payloads.extend([spoken.payload].into_iter().chain(events.map(|it| it.payload)));
     }
     let answer = session.rewritten(&Rewrite {
         origin: Some(Origin { id: SESSION, version: 1, address }),

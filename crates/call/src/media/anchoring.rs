@@ -64,10 +64,13 @@ pub(crate) fn streams(
 /// Whether media goes through the relay: true if any trunk of the call anchors it. A gateway's setting applies only to
 /// calls without a trunk.
 fn is_anchored(party: &Party, plan: &Plan, resources: &Resources) -> bool {
-    if plan.targets.iter().any(|target| target.flow().is_some()) {
-        return true; // What a flow says comes from us.
+    if plan.targets.iter().any(trunk::Target::is_application) {
+        return true; // The audio of a flow or a bot comes from the relay.
     }
     let parties = || std::iter::once(party).chain(plan.targets.iter().map(|target| &target.party));
+    if parties().any(|party| settings(resources, party).is_some_and(|it| it.recording.is_on())) {
+        return true;
+    }
     let anchors = |party: &Party| {
         // Without the relay, a far side that moves its media would need a re-INVITE.
         let stays = |media: &Media| party.trunk().is_some() && media.reinvite == Reinvite::Failover;

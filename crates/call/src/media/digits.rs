@@ -48,8 +48,12 @@ impl Events {
         let (own, far) = (identity.settings(to), identity.settings(to.other()));
         let known = theirs.audio().and_then(Media::events);
         let wanted = takes_events(own);
-        // The relay generates and detects tones in G.711 only; INFO works with any codec.
-        let is_convertible = |codec: Codec<'_>| law_of(codec.name).is_some() || takes_info(far);
+        // INFO works with any codec. Tones in G.722 and Opus need transcoding, which only `inband` asks for.
+        let has_tones = |name: &str| {
+            far.is_some_and(|it| it.media.dtmf == Dtmf::Inband) && env::AudioCodec::from_name(name).is_some()
+        };
+        let is_convertible =
+            |codec: Codec<'_>| law_of(codec.name).is_some() || takes_info(far) || has_tones(codec.name);
         let has_both = || own.is_some() && far.is_some();
         match (said, known) {
             (Said::Offer, Some(_)) if wanted => Events::AsTheyAre,

@@ -11,6 +11,7 @@ mod relay;
 mod score;
 pub(crate) mod security;
 mod timeout;
+pub(crate) mod transcoding;
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -57,8 +58,14 @@ pub(crate) struct Media {
     under_tls: Sides<bool>,
     /// Whether callees are invited without an offer, so that a 2xx has theirs.
     asks_offer: bool,
-    /// Whether the current target refused an offer of RTP/SAVP, and is asked in clear. Until the caller's ACK.
-    is_plain: bool,
+    /// The number of offers that the current target has refused: the next is in clear, then has other codecs. Until the caller's ACK.
+    refusals: u8,
+    /// Whether the callee was offered other codecs than the caller's; from the answer on, whether the relay transcodes.
+    is_recoding: bool,
+    /// Whether the call has its part of the node's budget for G.722 and Opus.
+    is_costly: bool,
+    /// Whether the relay needs the formats although it may not transcode.
+    describes_audio: bool,
     /// Whether this is an emergency call. Kept until the caller's ACK.
     is_emergency: bool,
     /// A message that waits for ports.
@@ -159,11 +166,12 @@ impl Media {
     /// The media in a record. `offer` is the SDP of its INVITE.
     pub fn restore(identity: &Identity, record: &CallRecord, offer: Bytes) -> Media {
         let relay = if record.admit.ports.is_some() { Relay::Set { converts: false } } else { Relay::Unset };
-        let (marks, is_plain) = (record.marks.clone(), record.asks_in_clear());
+        let (marks, refusals) = (record.marks.clone(), record.refusals());
         let mut media = Media {
             relay,
             marks,
-            is_plain,
+            refusals,
+            describes_audio: record.ivr.is_some(),
             resumed: true,
             ..Media::new(identity, &record.admit, offer, true)
         };
@@ -189,7 +197,7 @@ impl Media {
     }
 
     pub const fn end_setup(&mut self) {
-        (self.is_plain, self.is_emergency) = (false, false);
+        (self.refusals, self.is_emergency) = (0, false);
     }
 
     /// Whether media goes through the relay.
@@ -230,6 +238,12 @@ impl Media {
     /// The last SDP exchanged with a side, from the answer on.
     pub fn described(&self, side: Side) -> Option<&Described> {
         if let Negotiation::Agreed(agreed) = &self.negotiation { Some(agreed.of(side)) } else { None }
+    }
+
+    /// The same, also for an answered caller while the application dials.
+    pub fn leg(&self, side: Side) -> Option<&Described> {
+        let parked = || Some(&self.offers()?.suspended.as_ref().filter(|_| side == Side::Ingress)?.ingress);
+        self.described(side).or_else(parked)
     }
 
     fn described_mut(&mut self, side: Side) -> Option<&mut Described> {
@@ -293,7 +307,7 @@ impl Media {
         if let Some(it) = self.offers_mut() {
             (it.sent, it.early) = Default::default();
         }
-        (self.versions.egress, self.under_tls.egress) = (0, false);
+        (self.versions.egress, self.under_tls.egress, self.is_recoding) = (0, false, false);
     }
 
     /// The caller's offer as a callee gets it along `flow`; empty where there is none. The same attempt offers the
@@ -309,6 +323,9 @@ impl Media {
         } else {
             self.describe(identity, Side::Egress, &offer, Said::Offer)?
         };
+        if self.may_be_costly(identity, &ours) && !self.take_capacity(identity) {
+            return Err(reject::no_codec_capacity());
+        }
         // Copy the offer, so that the stored slice does not keep the whole INVITE alive.
         let ours = if ours.as_ptr() == offer.as_ptr() { Bytes::copy_from_slice(&ours) } else { ours };
         if let Some(offers) = self.offers_mut() {
@@ -362,7 +379,23 @@ impl Media {
         if let Said::Answer(offer) = said {
             self.follow_family(identity, to, offer);
         }
-        let ours = self.rewrite(identity, to, body, said)?;
+        self.described_as(identity, to, body, (said, true))
+    }
+
+    /// An offer of the far side's own codecs, or else of those that the relay can transcode them to.
+    pub fn offer_natively(&mut self, identity: &Identity, to: Side, body: &Bytes) -> Result<Bytes, Answer> {
+        self.described_as(identity, to, body, (Said::Offer, false))
+            .or_else(|_| self.describe(identity, to, body, Said::Offer))
+    }
+
+    fn described_as(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        body: &Bytes,
+        how: (Said<'_>, bool),
+    ) -> Result<Bytes, Answer> {
+        let ours = self.rewrite(identity, to, body, how)?;
 
         // After a transfer the far side's origin is another, and the peer's session goes on (RFC 3264 §8).
         Ok(if self.is_spliced(identity) { continued(&self.ours(to), ours) } else { ours })
@@ -373,42 +406,65 @@ impl Media {
         identity: &Identity,
         to: Side,
         body: &Bytes,
-        said: Said<'_>,
+        (said, may_translate): (Said<'_>, bool),
     ) -> Result<Bytes, Answer> {
-        let allowed = identity.allowed(to, self.ports.is_some());
-        let limited = matches!(said, Said::Offer) && !allowed.is_everything();
-        let slow_fax = identity.has_slow_fax() && has_fax(body);
-        if body.is_empty() || (self.ports.is_none() && !limited && !slow_fax) {
+        let is_limited = || matches!(said, Said::Offer) && !identity.allowed(to, false).is_everything();
+        if body.is_empty()
+            || (self.ports.is_none() && !is_limited() && !(identity.has_slow_fax() && has_fax(body)))
+        {
             return Ok(body.clone()); // Direct media: there is nothing to change.
         }
         let session = Session::parse(body).map_err(|e| reject::malformed(format!("SDP: {e}")))?;
         if let Some(body) = self.as_many_lines(to, &session, said) {
-            return self.describe(identity, to, &body, said);
+            return self.rewrite(identity, to, &body, (said, may_translate));
         }
+        let translated = (may_translate && self.ports.is_some())
+            .then(|| self.translated(identity, to, &session, said))
+            .flatten();
+        let parsed = translated.as_deref().and_then(|it| Session::parse(it).ok());
+        self.is_recoding |= parsed.is_some() && matches!(said, Said::Offer) && self.offers().is_some();
+        match &parsed {
+            Some(translated) => self.rewrite_session(identity, to, (body, translated), (said, true)),
+            None => self.rewrite_session(identity, to, (body, &session), (said, false)),
+        }
+    }
+
+    /// `session` is `body`, or its translation.
+    fn rewrite_session(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        (body, session): (&Bytes, &Session<'_>),
+        (said, is_translated): (Said<'_>, bool),
+    ) -> Result<Bytes, Answer> {
+        let allowed = identity.allowed(to, self.ports.is_some());
+        let limited = matches!(said, Said::Offer) && !allowed.is_everything();
+        let slow_fax = identity.has_slow_fax() && has_fax(body);
         let mut refused = match said {
-            Said::Offer if self.ports.is_some() => self.refused_by(identity, to.other(), &session)?,
+            Said::Offer if self.ports.is_some() => self.refused_by(identity, to.other(), session)?,
             _ => Streams::default(),
         };
         if limited {
-            allowed.refuse_fax(&session, &mut refused)?;
+            allowed.refuse_fax(session, &mut refused)?;
         }
         let security = match self.ports {
-            Some(_) => self.securities(identity, to, &session, said)?,
+            Some(_) => self.securities(identity, to, session, said)?,
             None => SmallVec::new(), // Direct media: keys go from end to end.
         };
         let events = match self.ports {
-            Some(_) => Events::of(identity, to, &session, said, || self.events_told(to).flatten()),
+            Some(_) => Events::of(identity, to, session, said, || self.events_told(to).flatten()),
             None => Events::AsTheyAre,
         };
         let is_same = |ours: &Bytes| {
-            is_secured_as(ours, &security) && events.are_in(body, ours) && stands_for(ours, &session)
+            is_secured_as(ours, &security) && events.are_in(session.body(), ours) && stands_for(ours, session)
         };
         if let Some(same) = self.described_before(identity, to, body).filter(is_same) {
             return Ok(same);
         }
         let choice = match (limited, events) {
-            (true, _) => allowed.choose(&session),
-            (false, Events::Unsaid) => Choice::These(without_events(&session)),
+            _ if is_translated => Choice::All,
+            (true, _) => allowed.choose(session),
+            (false, Events::Unsaid) => Choice::These(without_events(session)),
             (false, _) => Choice::All,
         };
         if self.ports.is_none() && matches!(choice, Choice::All) && refused.is_empty() && !slow_fax {
@@ -429,7 +485,7 @@ impl Media {
             events: events.added(),
             ..Rewrite::default()
         };
-        self.write(identity, to, &session, rewrite)
+        self.write(identity, to, session, rewrite)
     }
 
     /// Writes an SDP for a side: with the next version and our ports, where media is anchored.
@@ -544,7 +600,9 @@ impl Media {
             return Err(Answer::new(491, "media.mode: the far side can't be asked yet"));
         }
         self.follow_family(identity, to, offer);
-        let far = Session::parse(far).ok();
+        let translated =
+            Session::parse(far).ok().and_then(|far| self.translated(identity, to, &far, Said::Answer(offer)));
+        let far = Session::parse(translated.as_deref().unwrap_or(far)).ok();
         let mut refused = self.refused_by(identity, to, &session)?;
         let (mut directions, mut payloads) = (SmallVec::<[Direction; 2]>::new(), SmallVec::<[u8; 16]>::new());
         for (index, media) in session.media().iter().enumerate() {

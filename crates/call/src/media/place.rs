@@ -49,6 +49,23 @@ impl Media {
         Some(Anchor { address: self.addresses(identity, side).1, ports })
     }
 
+    /// The side whose port sends a track of a stream to a recorder along `flow`, and that port's address in SDP. It is the track's
+    /// own side, unless only the other one is on the recorder's interface.
+    pub fn fork_port(
+        &self,
+        identity: &Identity,
+        (track, stream): (Side, u8),
+        flow: Flow,
+    ) -> (Side, std::net::SocketAddr) {
+        let context = identity.context();
+        let (bound, advertised) = context.media_addresses(context.media_place(flow, None));
+        let fitting =
+            [track, track.other()].into_iter().find(|side| self.addresses(identity, *side).0 == bound);
+        let side = fitting.unwrap_or(track);
+        let port = self.anchor(identity, side).and_then(|it| it.ports.get(usize::from(stream)).copied());
+        (side, (fitting.map_or(self.addresses(identity, side).1, |_| advertised), port.unwrap_or(0)).into())
+    }
+
     /// A new leg has a side, along this flow and with this SDP.
     pub(super) fn place(&mut self, identity: &Identity, side: Side, flow: Flow, theirs: &[u8]) {
         *self.places.of_mut(side) = identity.context().media_place(flow, c_address(theirs));

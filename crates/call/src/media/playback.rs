@@ -1,5 +1,7 @@
 //! Audio that the relay itself sends to a peer: prompts and the ringing tone.
 
+use crate::media::transcoding::audio_of;
+use env::AudioCodec;
 use env::{Law, Sound, Speech};
 use sdp::Session;
 
@@ -7,7 +9,7 @@ use crate::base::identity::Identity;
 use crate::media::Media;
 use crate::record::Side;
 
-/// The playback of a sound to a side, with the index of its stream. There is none unless that leg has G.711. `source` selects
+/// The playback of a sound to a side, with the index of its stream. There is none unless the relay has its codec. `source` selects
 /// the SSRC, which also differs in each life of the call.
 pub(crate) fn to(
     identity: &Identity,
@@ -16,8 +18,8 @@ pub(crate) fn to(
     (number, sound): (u32, Sound),
     source: &[u8],
 ) -> Option<(u8, Speech)> {
-    let (ours, theirs) = (media.ours(side), media.theirs(side));
-    let (ours, theirs) = (Session::parse(&ours).ok()?, Session::parse(&theirs).ok()?);
+    let crate::media::Described { ours, theirs, .. } = media.leg(side)?;
+    let (ours, theirs) = (Session::parse(ours).ok()?, Session::parse(theirs).ok()?);
     let stream = ours.media().iter().position(|it| it.is_active() && it.kind() == sdp::MediaKind::Audio)?;
     let (ours, theirs) = (ours.audio()?, theirs.audio()?);
     let is_theirs = |name: &str| theirs.codecs().any(|codec| codec.is(name));
@@ -25,13 +27,38 @@ pub(crate) fn to(
     let speech = Speech {
         number,
         to: side.into(),
-        law: ours.codecs().filter(|it| is_theirs(it.name)).find_map(|it| law_of(it.name))?,
+        law: ours
+            .codecs()
+            .filter(|it| is_theirs(it.name))
+            .find_map(|it| AudioCodec::from_name(it.name))?
+            .law()
+            .unwrap_or(Law::Mu),
         events: ours.codecs().find(sdp::Codec::is_telephone_event).map(|codec| codec.payload),
         relaxed: identity.settings(side).is_some_and(|settings| settings.media.dtmf_relaxed),
         ssrc: identity.context().secret.digest(&[b"speech", &id, &epoch, source]) as u32,
         sound,
     };
     Some((u8::try_from(stream).ok()?, speech))
+}
+
+/// Whether the relay has the codec of a side's leg.
+pub(crate) fn is_possible(media: &Media, side: Side) -> bool {
+    codec(media, side).is_some()
+}
+
+/// The codec in which a side is sent our audio.
+pub(crate) fn codec(media: &Media, side: Side) -> Option<AudioCodec> {
+    let leg = media.leg(side)?;
+    let (ours, theirs) = (Session::parse(&leg.ours).ok()?, Session::parse(&leg.theirs).ok()?);
+    let (ours, theirs) = (audio_of(&ours)?.1, audio_of(&theirs)?.1);
+    AudioCodec::from_name(
+        theirs.codecs().find(|it| it.is_primary() && ours.codecs().any(|known| known.is(it.name)))?.name,
+    )
+}
+
+/// The index of the caller's audio stream.
+pub(crate) fn stream(media: &Media) -> Option<u8> {
+    u8::try_from(audio_of(&Session::parse(&media.leg(Side::Ingress)?.ours).ok()?)?.0).ok()
 }
 
 /// The law of a G.711 codec.

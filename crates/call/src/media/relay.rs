@@ -27,6 +27,7 @@ impl Media {
         let (ingress, egress) =
             (self.theirs(Side::Ingress), callee.map(|_| self.theirs(Side::Egress)).unwrap_or_default());
         let flows = Sides { ingress: caller, egress: callee.unwrap_or(caller.of_application()) };
+        self.describes_audio |= callee.is_none();
         self.set_relay(cx, Sides { ingress: &ingress, egress: &egress }, flows, callee.is_some());
         self.restart_timeout(cx, callee.is_some());
     }
@@ -46,7 +47,7 @@ impl Media {
         if !self.holds_ports() {
             return;
         }
-        let mut converts = false;
+        let (mut converts, mut transcodes) = (false, false);
         let (near, far) = (Session::parse(theirs.ingress).ok(), Session::parse(theirs.egress).ok());
         let mut is_first = true;
         for (index, (in_port, out_port)) in ports.ingress.iter().zip(&ports.egress).enumerate() {
@@ -69,7 +70,11 @@ impl Media {
             };
             let silence = cx.silence().filter(|_| answered && is_rtp && !is_over);
             let streams = (media(&near, index), media(&far, index));
-            let digits = conversion(cx, streams, |side| self.events_told(side));
+            let audio = self.audio(cx, index, Sides { ingress: streams.0, egress: streams.1 });
+            let is_transcoded = audio.as_ref().is_some_and(|it| it.is_transcoded);
+            let digits =
+                (!is_transcoded).then(|| conversion(cx, streams, |side| self.events_told(side))).flatten();
+            (converts, transcodes) = (converts || digits.is_some(), transcodes || is_transcoded);
             let mut entry = RelayEntry {
                 kind,
                 ingress: SideConfig {
@@ -85,14 +90,20 @@ impl Media {
                 silence,
                 tap: Tap { call: cx.id().0, digits: typed([&near, &far], index) | events_heard(digits) },
                 digits,
+                audio,
             };
-            converts |= entry.digits.is_some();
-            self.relay = Relay::Set { converts };
+            self.relay = Relay::Set { converts: converts || transcodes };
             let index = u8::try_from(index).unwrap_or(u8::MAX);
             if !is_over && std::mem::take(&mut is_first) {
                 latch::signal(&mut self.latches, index, &mut entry);
             }
             cx.relay(RelayChange::Set(index, Box::new(entry)));
+        }
+        if self.offers().is_none() {
+            self.is_recoding = transcodes;
+            if transcodes {
+                cx.note("transcoded");
+            }
         }
         self.record_latches(cx);
     }

@@ -88,7 +88,7 @@ impl Media {
         let is_secured = match self.wish(identity, to) {
             Srtp::Required if !can => return Err(reject::media(NEEDS_TLS)),
             Srtp::Required => true,
-            Srtp::Optional => can && !(to == Side::Egress && self.is_plain),
+            Srtp::Optional => can && !(to == Side::Egress && self.refusals > 0),
             Srtp::Off => false,
         };
         Ok(match is_secured {
@@ -123,7 +123,7 @@ impl Media {
         ours.media().get(index).is_some_and(|ours| ours.has_keys() && !ours.cryptos().any(is_copied))
     }
 
-    fn wish(&self, identity: &Identity, side: Side) -> Srtp {
+    pub(super) fn wish(&self, identity: &Identity, side: Side) -> Srtp {
         if identity.is_internal(side) {
             Srtp::Optional
         } else {
@@ -168,7 +168,7 @@ impl Media {
     }
 
     /// Whether SRTP keys may be sent on this leg.
-    fn can_secure(&self, side: Side) -> bool {
+    pub(super) fn can_secure(&self, side: Side) -> bool {
         self.secures && *self.under_tls.of(side)
     }
 
@@ -176,12 +176,14 @@ impl Media {
     pub fn retry_in_clear(&mut self, identity: &Identity, status: u16) -> bool {
         let may =
             status == 488 && self.wish(identity, Side::Egress) == Srtp::Optional && is_secured(&self.offer());
-        may && !std::mem::replace(&mut self.is_plain, true)
+        let retries = may && self.refusals == 0;
+        self.refusals += u8::from(retries);
+        retries
     }
 
-    /// The next attempt goes to another host, which may take SRTP.
+    /// The next attempt goes to another host, which may take SRTP and the caller's codecs.
     pub const fn offer_srtp_again(&mut self) {
-        self.is_plain = false;
+        self.refusals = 0;
     }
 
     /// The streams of a peer's offer that it can't have.
@@ -409,7 +411,7 @@ pub(crate) fn is_secured_as(ours: &Bytes, securities: &[Security]) -> bool {
 }
 
 /// Our SRTP key, derived from the call's seed. Any holder of the cluster's key can compute it.
-fn our_key(
+pub(crate) fn our_key(
     context: &Context,
     (call, seed): (CallId, u64),
     (side, attempt, stream): (Side, u16, usize),

@@ -269,6 +269,9 @@ impl Cdr {
         cdr.ingress_quality = end.ingress_quality;
         cdr.egress_quality = end.egress_quality;
         cdr.events = end.events.clone();
+        cdr.events.extend(
+            record.services.iter().flat_map(|it| &it.events).filter(|it| !end.events.contains(it)).cloned(),
+        );
         let is_added = |side| record.transfers.as_ref().is_some_and(|it| it.added(side).is_some());
         cdr.events.extend(
             [Side::Ingress, Side::Egress].into_iter().any(is_added).then(|| "transferred".to_owned()),

@@ -2,6 +2,7 @@
 //!
 //! `State::apply` and `Call::restore` share this code, so a new owner sees exactly what was committed.
 
+use crate::record::services::{QueuePlace, ServiceRecord};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -136,6 +137,9 @@ pub struct CallRecord {
     /// The Call-ID of the callee's original leg, once that has been replaced.
     #[serde(index = 16, skip_serializing_if = "Option::is_none")]
     pub replaced_call_id: Option<Arc<str>>,
+    /// Its recordings, listeners and orders.
+    #[serde(index = 17, skip_serializing_if = "Option::is_none")]
+    pub services: Option<Box<ServiceRecord>>,
 }
 
 impl CallRecord {
@@ -164,6 +168,7 @@ impl CallRecord {
             ivr: None,
             transfers: None,
             replaced_call_id: None,
+            services: None,
             admit,
         };
         record.start_attempt(target, record.admit.started_at);
@@ -223,7 +228,11 @@ impl CallRecord {
                 admit.ports.clone_from(&rehome.ports);
             }
             Change::Mark(mark) => mark.note(&mut self.marks),
-            Change::Ivr(ivr) => self.ivr = Some(Box::new(IvrState { since: at, ..IvrState::clone(ivr) })),
+            Change::Ivr(ivr) => self.take_ivr(ivr, at),
+            Change::Services(services) => {
+                let began = self.services.as_ref().map_or(at, |it| it.began);
+                self.services = Some(Box::new(ServiceRecord { began, ..ServiceRecord::clone(services) }));
+            }
             Change::Tagged(tag) => Arc::make_mut(&mut self.admit).facts.tag_answer = Some(tag.clone()),
             Change::Warned(warning) => Arc::make_mut(&mut self.admit).facts.warnings.push(warning.clone()),
             Change::Transfers(transfers) => self.transfers = Some(transfers.clone()),
@@ -246,6 +255,33 @@ impl CallRecord {
         matches!(&self.phase, Phase::Answered { confirm, .. } if confirm.egress.flow.is_of_application())
     }
 
+    /// The caller's place, if it is in a queue.
+    pub fn queue(&self) -> Option<&QueuePlace> {
+        self.ivr.as_ref()?.queue.as_deref()
+    }
+
+    /// Whether it holds slots for a target, beside the caller's.
+    pub fn has_target_slots(&self) -> bool {
+        self.slots.iter().any(|slot| !self.admit.plan.slots.contains(slot))
+    }
+
+    /// The slots that become free with this state of the IVR: a caller that waits in a queue holds none for a target.
+    pub fn slots_released_in(&self, ivr: &IvrState) -> Vec<Slot> {
+        let waits = ivr.queue.is_some() && !ivr.connecting;
+        self.slots.iter().filter(|slot| waits && !self.admit.plan.slots.contains(slot)).cloned().collect()
+    }
+
+    /// A caller keeps its place for as long as it stays in one step.
+    fn take_ivr(&mut self, ivr: &IvrState, at: ClusterTime) {
+        let before =
+            self.ivr.as_ref().filter(|it| (&it.flow, it.flows, it.step) == (&ivr.flow, ivr.flows, ivr.step));
+        let joined = before.and_then(|it| it.queue.as_ref()).map_or(at, |it| it.since);
+        let (released, mut ivr) = (self.slots_released_in(ivr), IvrState { since: at, ..ivr.clone() });
+        ivr.queue.iter_mut().for_each(|place| place.since = joined);
+        self.slots.retain(|slot| !released.contains(slot));
+        self.ivr = Some(Box::new(ivr));
+    }
+
     /// Whether exactly one early dialog has SDP, and the caller cannot have received other SDP before it, either from
     /// an earlier attempt or from an owner between the first and that of `epoch`.
     pub(crate) fn is_described_once(&self, epoch: Epoch) -> bool {
@@ -259,10 +295,12 @@ impl CallRecord {
         described == 1 && !rang_before && !may_be_adopted && epoch.0 <= self.epoch.0 + 1
     }
 
-    /// Whether the current attempt goes in clear to a target that refused RTP/SAVP.
-    pub(crate) fn asks_in_clear(&self) -> bool {
-        let [.., before, current] = &self.attempts[..] else { return false };
-        before.target == current.target && before.ended.is_some_and(|end| end.status == 488)
+    /// The number of times that the current target has refused an offer with 488.
+    pub(crate) fn refusals(&self) -> u8 {
+        let Some((current, before)) = self.attempts.split_last() else { return 0 };
+        let before = before.iter().rev().take_while(|tried| tried.target == current.target);
+        u8::try_from(before.filter(|tried| tried.ended.is_some_and(|end| end.status == 488)).count())
+            .unwrap_or(u8::MAX)
     }
 
     /// The first of the attempts that went to the current one's target in a row: they are one call there.

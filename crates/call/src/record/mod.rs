@@ -10,6 +10,7 @@ pub(crate) mod gateway_attempt;
 pub(crate) mod id;
 pub(crate) mod live;
 pub mod reject;
+pub(crate) mod services;
 pub(crate) mod sides;
 pub(crate) mod transfers;
 
@@ -26,6 +27,7 @@ use trunk::{Caller, Name, Party, Plan, Target, Transport};
 
 pub use crate::record::facts::{Details, Facts, Identified};
 use crate::record::id::CallId;
+pub use crate::record::services::{DoneOrder, QueuePlace, ServiceRecord, recording_name};
 use crate::record::transfers::Replacement;
 use crate::record::transfers::TransferRecord;
 
@@ -106,6 +108,11 @@ pub struct InviteKey {
     pub dialog: u128,
     /// Digest of the topmost Via's branch and sent-by.
     pub branch: u64,
+}
+
+impl InviteKey {
+    /// The branch of a call that the API has placed. Its key is remembered for a day.
+    pub const PLACED: u64 = u64::MAX;
 }
 
 /// RTP ports on the home, one per media stream and side, in the order of the `m=` lines (RTCP is one above).
@@ -487,13 +494,30 @@ pub struct IvrState {
     /// When this state began.
     #[serde(index = 8)]
     pub since: ClusterTime,
+    /// The caller's place, in a queue. Since version 14, as is the next.
+    #[serde(index = 9, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<Box<QueuePlace>>,
+    /// Present if there is no flow, because a voice bot is a target of the plan itself.
+    #[serde(index = 10, skip_serializing_if = "Option::is_none")]
+    pub without_flow: Option<()>,
 }
 
 impl IvrState {
     /// A call that comes to a flow.
     pub fn new(flow: Name, owner: Name) -> IvrState {
         let (typed, since) = (String::new(), ClusterTime(0));
-        IvrState { flow, owner, step: 0, typed, tries: 0, flows: 0, connecting: false, since }
+        IvrState {
+            flow,
+            owner,
+            step: 0,
+            typed,
+            tries: 0,
+            flows: 0,
+            connecting: false,
+            since,
+            queue: None,
+            without_flow: None,
+        }
     }
 }
 
@@ -564,6 +588,19 @@ pub enum Change {
     Proof(auth::Use),
     /// The results of slow lookups about the caller. Since version 14.
     Identified(Box<Identified>),
+    /// The state of the call's recordings, listeners and orders. Since version 14.
+    Services(Box<ServiceRecord>),
+}
+
+impl Change {
+    /// Whether only the main group can apply it: all nodes must see a caller in a queue, a recording, and the decision about an order.
+    pub fn concerns_all_nodes(&self) -> bool {
+        match self {
+            Change::Replace(_) | Change::Proof(_) | Change::Services(_) => true,
+            Change::Ivr(ivr) => ivr.queue.is_some(),
+            _ => false,
+        }
+    }
 }
 
 /// A command that a call proposes.
@@ -585,7 +622,7 @@ impl CallCommand {
             CallCommand::Change(change) => match change {
                 Change::Attempt(_) | Change::Cancel(_) | Change::Confirm(_) => true,
                 Change::Advance(..) | Change::Rehome(_) => true,
-                Change::Identified(_) => true,
+                Change::Identified(_) | Change::Services(_) => true,
                 Change::Transfers(_) | Change::Replace(_) | Change::Proof(_) => true,
                 Change::Progress(progress) => progress.rseq.is_some(),
                 Change::Acked(sdp) => sdp.is_some(),

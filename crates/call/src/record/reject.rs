@@ -266,6 +266,11 @@ pub fn session(reject: &dialog::Reject) -> Answer {
     answer
 }
 
+/// The node's budget for G.722 and Opus is used up.
+pub fn no_codec_capacity() -> Answer {
+    Answer::new(503, "media.transcoded_calls: this node transcodes no more calls")
+}
+
 /// The home has no RTP ports left.
 pub fn no_ports() -> Answer {
     Answer::new(503, "media.ports: none is free").retry_after(5).cause(34)

@@ -23,7 +23,7 @@ use crate::wire::context::{Context, settings};
 use crate::wire::ports::{Ranges, ranges};
 use crate::wire::user::{named, written};
 use crate::wire::voucher::Voucher;
-use crate::wire::{header_rules, number_parameters, region, route};
+use crate::wire::{header_rules, number_parameters, placing, region, route};
 
 /// The result of screening an INVITE.
 pub(crate) enum Screened {
@@ -133,7 +133,12 @@ fn examine(
     facts.warnings.extend(portability::failures(&arrival.findings.numbers));
     let routing =
         Routing { caller: &priced, lookups, ..Routing::new(arrival.seed, &*context.bindings, wall) };
-    let plan = resources.plan_with(&arrival.party, &called, routing);
+    let plan = match voucher.as_ref().and_then(|_| placing::target(message)) {
+        Some((spec, is_restricted)) => {
+            trunk::Chosen { spec: &spec, is_restricted }.plan(resources, &arrival.party, routing)
+        }
+        None => resources.plan_with(&arrival.party, &called, routing),
+    };
     let mut plan = plan.map_err(|reject| reject::policy(&reject))?;
     let written = portability::apply(lookups, &called, &plan, facts);
     number_parameters::pass_called(resources, &arrival.party, &written, &mut plan);

@@ -73,6 +73,10 @@ impl Invitation {
         Invitation { expires_at: None, ..Invitation::new(cx, invite, flow, Vec::new()) }
     }
 
+    pub const fn message(&self) -> &OwnedMessage {
+        &self.invite
+    }
+
     pub const fn flow(&self) -> Flow {
         self.flow
     }

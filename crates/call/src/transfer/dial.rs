@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dialog::{Answered, Dialog};
 use env::Sound;
 use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
-use trunk::Party;
+use trunk::{Chosen, Party, TargetSpec};
 
 use super::dialer::{Dialer, Dialled};
 use super::replaces::Replaces;
@@ -21,8 +21,8 @@ use crate::record::reject::Answer;
 use crate::record::transfers::{AddedLeg, Dialling};
 use crate::record::{Side, reject};
 use crate::wire::description::described;
-use crate::wire::route;
 use crate::wire::voucher::Voucher;
+use crate::wire::{placing, route};
 
 /// The content of an internal INVITE.
 #[derive(Default)]
@@ -33,24 +33,46 @@ pub(super) struct Destination {
     pub names_call_only: bool,
     /// Further header lines, each with its CRLF.
     pub lines: Vec<u8>,
+    /// The target in place of the user, and whether a tenant has chosen it.
+    pub target: Option<(TargetSpec, bool)>,
+}
+
+impl Destination {
+    fn of(spec: &TargetSpec, is_restricted: bool) -> Destination {
+        let user = if let TargetSpec::Number(number) = spec { number.clone() } else { String::new() };
+        Destination { user, target: Some((spec.clone(), is_restricted)), ..Destination::default() }
+    }
 }
 
 impl Transferring<'_> {
-    /// Begins a transfer that an operator has ordered.
-    pub fn order(&mut self, Order { side, target }: Order) {
+    /// Begins a transfer that the API has ordered. `is_restricted`: a tenant has.
+    pub fn order(&mut self, Order { side, target }: &Order, is_restricted: bool) -> Result<(), Answer> {
         let destination = match target {
             Target::Number(number) => {
-                Destination { user: trunk::escaped(&number).into_owned(), ..Destination::default() }
+                Destination { user: trunk::escaped(number).into_owned(), ..Destination::default() }
             }
+            Target::Spec(spec) => Destination::of(spec, is_restricted),
             Target::Call(call) => {
                 let replaces = format!("{call};to-tag={call}i{call};from-tag=0").into_bytes();
                 Destination { replaces: Some(replaces), names_call_only: true, ..Destination::default() }
             }
         };
-        match self.dial(side, &destination) {
-            Ok(()) => self.commit(),
-            Err(_) => self.cx.note("transfer-refused"),
+        self.dial(*side, &destination).inspect_err(|_| self.cx.note("transfer-refused"))?;
+        self.commit();
+        Ok(())
+    }
+
+    /// Calls the second target of a placed call, as a transfer whose transferor has left. Gives a hangup if it can't be called.
+    pub fn connect_placed(&mut self, spec: &TargetSpec, is_restricted: bool) -> Option<Hangup> {
+        if self.state.legs_added > 0 {
+            return None;
         }
+        if self.dial(Side::Ingress, &Destination::of(spec, is_restricted)).is_err() {
+            self.cx.note("transfer-refused");
+            return Some(Hangup::ours("the second target can't be called"));
+        }
+        self.transferor_leaves(Side::Ingress);
+        None
     }
 
     /// Prepares the internal INVITE that is to replace the leg of a side. It is sent after the next commit.
@@ -68,8 +90,13 @@ impl Transferring<'_> {
             let payer = party.trunk().and_then(|name| context.resources.trunks.get(name));
             let caller = payer.map(|it| context.resources.default_caller_id(it)).unwrap_or_default();
             let routing = trunk::Routing::new(self.cx.seed(), &*context.bindings, self.cx.wall());
-            let plan =
-                context.resources.plan_with(&party, &to.user, trunk::Routing { caller: &caller, ..routing });
+            let routing = trunk::Routing { caller: &caller, ..routing };
+            let plan = match &to.target {
+                Some((spec, is_restricted)) => {
+                    Chosen { spec, is_restricted: *is_restricted }.plan(&context.resources, &party, routing)
+                }
+                None => context.resources.plan_with(&party, &to.user, routing),
+            };
             plan.map_err(|reject| reject::policy(&reject))?;
         }
         let number = self.state.legs_added + 1;
@@ -192,6 +219,11 @@ impl Transferring<'_> {
 
     /// Plays the ringing tone of the transfer with this number to a side; `None` stops it.
     fn ringback(&mut self, side: Side, number: Option<u16>) {
+        if playback::codec(self.media, side).is_some_and(|it| it.law().is_none())
+            && self.media.describe_audio()
+        {
+            self.dialogs.relay_answered(self.cx, self.media);
+        }
         let playback = playback::to(
             self.cx,
             self.media,
@@ -216,6 +248,8 @@ fn write_invite(
     let (domain, own) = (&identity.context().domain, identity.number(side));
     let is_withheld = identity.is_withheld() && side == Side::Egress;
     let transferee = Some(identity.number(side.other())).filter(|it| !is_withheld && it.starts_with('+'));
+    // Both targets of a placed call see its caller ID, and it is nobody's diversion.
+    let transferee = transferee.filter(|_| !identity.is_placed());
     let address = |number: &str| {
         format!(
             "<sip:{}@{domain}>",
@@ -234,7 +268,7 @@ fn write_invite(
     if is_withheld {
         writer.header(Name::Privacy, &[b"id"]);
     }
-    if own.starts_with('+') {
+    if own.starts_with('+') && !identity.is_placed() {
         let privacy: &[u8] =
             if identity.is_withheld() && side == Side::Ingress { b";privacy=full" } else { b"" };
         writer.header(Name::Diversion, &[address(own).as_bytes(), b";reason=deflection", privacy]);
@@ -243,6 +277,9 @@ fn write_invite(
         writer.named(b"Replaces", &[replaces]);
     }
     writer.buffer().extend_from_slice(&to.lines);
+    writer
+        .buffer()
+        .extend(to.target.iter().flat_map(|(spec, it)| placing::target_line(spec, *it).into_bytes()));
     writer.body(b"application/sdp", offer);
     let (depth, shows_transferee) = (identity.transfers_before() + 1, transferee.is_some());
     let voucher =

@@ -139,7 +139,13 @@ impl Transferring<'_> {
                 lines.extend(format!("{name}: {value}\r\n").bytes());
             }
         }
-        Ok(Destination { user: named(&address).into_owned(), replaces, names_call_only: false, lines })
+        Ok(Destination {
+            target: None,
+            user: named(&address).into_owned(),
+            replaces,
+            names_call_only: false,
+            lines,
+        })
     }
 
     fn pass_on(&mut self, (index, number): (usize, u32), side: Side, to: &Destination) -> Result<(), Answer> {

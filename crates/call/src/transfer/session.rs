@@ -48,6 +48,8 @@ pub(super) fn answer(
     let offered = Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
     let remaining = resumed(remaining);
     let far = Session::parse(&remaining).ok().and_then(|far| narrowed(&far, common_codec(&far, &offered)?));
+    // The relay may be able to transcode.
+    let far = far.or_else(|| media.is_anchored().then(|| remaining.clone()));
     let far = far.ok_or_else(|| reject::no_common_codec(&offered))?;
     if media.is_anchored() {
         return media.own_answer(identity, side, offer, &far);

@@ -9,7 +9,6 @@ use super::{Transferring, is_committing, session};
 use crate::base::identity::Identity;
 use crate::base::scope::Waiting;
 use crate::dialogs::leg::Leg;
-use crate::media::security::Said;
 use crate::media::{Described, Media};
 use crate::record::Flow;
 use crate::record::reject::Answer;
@@ -45,7 +44,12 @@ impl Stale {
 impl Transferring<'_> {
     /// Whether the leg of a side can be replaced now. Gives its party.
     pub(super) fn check_replaceable(&self, side: Side) -> Result<Party, Answer> {
-        let party = self.cx.party_of(side).filter(|_| !self.is_in_flow && self.state.legs_added < LEGS_MAX);
+        let placer = Some(self.cx.caller()).filter(|_| side == Side::Ingress && self.cx.is_placed());
+        let party = self
+            .cx
+            .party_of(side)
+            .or(placer)
+            .filter(|_| !self.is_in_flow && self.state.legs_added < LEGS_MAX);
         let party = party.ok_or_else(|| Answer::new(403, "transfer: this leg can't be replaced"))?;
         let is_busy =
             self.state.dialer.is_some() || self.state.acceptance.is_some() || is_committing(self.cx);
@@ -132,9 +136,7 @@ impl Transferring<'_> {
             let step = std::mem::take(&mut self.state.stale.first);
             let wanted =
                 session::offer_for(self.media, side, step == Step::Unknown).filter(|_| step != Step::Offered);
-            if let Some(offer) =
-                wanted.and_then(|it| self.media.describe(self.cx, side, &it, Said::Offer).ok())
-            {
+            if let Some(offer) = wanted.and_then(|it| self.media.offer_natively(self.cx, side, &it).ok()) {
                 self.media.sent(side, offer);
                 self.dialogs.renegotiate(self.cx, self.media, side);
                 self.state.stale.first = Step::Offered;

@@ -87,6 +87,12 @@ impl Secret {
         &self.0
     }
 
+    /// The key with this number that signs a trunk's look-ups.
+    pub fn lookup_key(&self, trunk: &str, number: u32) -> String {
+        let key = auth::derive(&self.0, format!("banyan lookup {number} {trunk}").as_bytes());
+        key.iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
     /// A keyed digest (SipHash-2-4, 128 bit) of `parts`; lengths are hashed too, so that parts can't be shifted.
     pub fn digest(&self, parts: &[&[u8]]) -> u128 {
         self.digest_of(parts.iter().copied())

@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 pub(crate) mod allowed;
+pub(crate) mod bot;
 pub(crate) mod challenge;
 pub mod client_request;
 pub(crate) mod context;
@@ -14,6 +15,7 @@ pub(crate) mod next_hop;
 pub(crate) mod number_parameters;
 pub mod number_query;
 pub(crate) mod passage;
+pub(crate) mod placing;
 pub(crate) mod ports;
 pub(crate) mod redirect;
 pub(crate) mod region;

@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use trunk::settings::Settings;
 use trunk::{Fate, Way};
 
-use crate::wire::voucher::VOUCHER;
+use crate::wire::placing::INTERNAL;
 
 /// The filter for the header fields of one relayed message.
 pub(crate) struct Passage<'a> {
@@ -45,7 +45,9 @@ impl<'a> Passage<'a> {
     /// Whether a header field goes on.
     pub(crate) fn lets(&self, header: &Header<'_>) -> bool {
         // Most header fields are per-leg ones, recognised by id without comparing names.
-        if is_ours(header) || header.name.eq_ignore_ascii_case(VOUCHER) {
+        if is_ours(header)
+            || header.name.get(..INTERNAL.len()).is_some_and(|it| it.eq_ignore_ascii_case(INTERNAL))
+        {
             return false;
         }
         let Ok(name) = std::str::from_utf8(header.name) else { return false };

@@ -64,7 +64,7 @@ fn last(w: &World) -> Option<&Speech> {
 fn prompt(w: &World) -> Option<(&str, u128)> {
     match &last(w)?.sound {
         Sound::Prompt { name, from, .. } => Some((name, from.as_millis())),
-        Sound::Silence | Sound::Ringing => None,
+        Sound::Silence | Sound::Ringing | Sound::Music { .. } => None,
     }
 }
 

@@ -11,8 +11,8 @@ use env::{DigitsAs, Law};
 
 use crate::dtmf::reports::Omitted;
 use crate::dtmf::tones::{ToneDetector, tone};
-use crate::g711::{decode, encode};
 use crate::packet::{RtpHeader, header_length};
+use codec::{decode, encode};
 
 /// 20 ms: the duration assumed for a packet whose own is unknown.
 const PACKET: u32 = 160;
@@ -39,6 +39,11 @@ const KEYS: &[u8; 16] = b"0123456789*#ABCD";
 /// The key of an event.
 pub(crate) fn key(event: u8) -> Option<char> {
     KEYS.get(usize::from(event)).map(|key| char::from(*key))
+}
+
+/// The event of a key.
+pub(crate) fn event_code(key: char) -> u8 {
+    KEYS.iter().position(|it| char::from(*it) == key).unwrap_or_default() as u8
 }
 
 /// One key press.
@@ -328,7 +333,7 @@ impl Converter {
         if self.outgoing.is_none() {
             self.presses.pop_front();
         }
-        let code = KEYS.iter().position(|key| char::from(*key) == press.key).unwrap_or_default() as u8;
+        let code = event_code(press.key);
         let [d0, d1] = u16::try_from(outgoing.duration).unwrap_or(u16::MAX).to_be_bytes();
         let event = [code, u8::from(is_over) << 7 | VOLUME, d0, d1];
         let header = RtpHeader { payload, timestamp: outgoing.timestamp, ..header };

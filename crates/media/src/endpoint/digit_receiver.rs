@@ -7,8 +7,8 @@ use machine::Instant;
 
 use crate::dtmf::converter::key;
 use crate::dtmf::tones::ToneDetector;
-use crate::g711::decode;
 use crate::packet::RtpHeader;
+use codec::decode;
 
 /// Finds each digit in one peer's RTP once.
 #[derive(Debug)]

@@ -38,4 +38,8 @@ pub(crate) enum Endpoint {
     Udp(UdpEndpoint),
     /// Audio that the node generates itself.
     Player(Box<Player>),
+    /// Work on samples.
+    Processor(Box<crate::processor::Processor>),
+    /// The place of an endpoint that has not been needed.
+    Vacant,
 }

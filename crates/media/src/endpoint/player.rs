@@ -8,9 +8,9 @@ use env::{RelaySide, Sound, Speech};
 use machine::Instant;
 
 use super::digit_receiver::DigitReceiver;
-use crate::g711::encode;
 use crate::packet::RtpHeader;
 use crate::wave::RATE;
+use codec::encode;
 
 /// The samples of an audio file.
 pub type Prompt = Arc<[i16]>;
@@ -51,7 +51,7 @@ impl Player {
             is_marked: false,
             next_at: now,
             position: 0,
-            is_loading: matches!(speech.sound, Sound::Prompt { .. }),
+            is_loading: speech.file().is_some(),
             is_end_reported: false,
             is_stopped: false,
             prompt: None,
@@ -78,7 +78,7 @@ impl Player {
             self.digits = DigitReceiver::new(speech.relaxed);
         }
         (self.position, self.prompt, self.is_end_reported, self.is_stopped) = (0, None, false, false);
-        self.is_loading = matches!(speech.sound, Sound::Prompt { .. });
+        self.is_loading = speech.file().is_some();
         self.speech = speech;
     }
 
@@ -95,7 +95,9 @@ impl Player {
     /// Supplies the audio of the playback with this number; `None` if it cannot be played. Until then, silence is sent.
     pub fn load(&mut self, number: u32, prompt: Option<Prompt>) {
         let is_current = number == self.speech.number && !self.is_stopped;
-        if let (true, Sound::Prompt { from, .. }) = (is_current, &self.speech.sound) {
+        if let (true, Sound::Prompt { from, .. } | Sound::Music { from, .. }) =
+            (is_current, &self.speech.sound)
+        {
             let from = from.as_millis() as usize * (RATE as usize / 1000);
             (self.position, self.prompt, self.is_loading) = (from, prompt, false);
         }
@@ -141,6 +143,11 @@ impl Player {
         match self.speech.sound {
             Sound::Silence => 0,
             Sound::Ringing => ringing(position),
+            Sound::Music { .. } => match self.prompt.as_ref().filter(|it| !it.is_empty()) {
+                Some(music) => music.get(position % music.len()).copied().unwrap_or(0),
+                None if self.is_loading => 0,
+                None => ringing(position),
+            },
             Sound::Prompt { .. } => {
                 self.prompt.as_ref().and_then(|it| it.get(position)).copied().unwrap_or(0)
             }

@@ -51,7 +51,11 @@ impl Statistics {
             DropReason::Replayed => self.counters.replayed += 1,
             DropReason::Unsent => self.counters.unsent += 1,
             // These are normal operation, not errors.
-            DropReason::Nowhere | DropReason::Held | DropReason::Converted | DropReason::Playback => {}
+            DropReason::Nowhere
+            | DropReason::Held
+            | DropReason::Transcoded
+            | DropReason::Converted
+            | DropReason::Playback => {}
         }
     }
 

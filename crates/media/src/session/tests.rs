@@ -51,6 +51,7 @@ pub(super) fn entry() -> RelayEntry {
         silence: None,
         tap: env::Tap::default(),
         digits: None,
+        audio: None,
     }
 }
 

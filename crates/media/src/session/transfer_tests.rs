@@ -7,9 +7,9 @@ use env::{Digits, DigitsAs, Law, SideKeys, Sound, SrtpKey, SrtpSuite};
 
 use super::tests::{ID, addr, at, entry, side};
 use super::*;
-use crate::g711::decode;
 use crate::packet::{RtpHeader, read_rtp};
 use crate::srtp::{Receiver, Sender};
+use codec::decode;
 
 const EGRESS_PORT: &str = "198.51.100.7:10002";
 
@@ -164,9 +164,9 @@ fn converted_digits_are_not_delayed_past_a_playback() {
     entry.digits =
         Some(Digits { ingress: DigitsAs::Events { heard: 101, said: 101 }, egress: DigitsAs::Info });
     let session = &mut RelaySession::new(at(0), ID, entry);
-    session.press(Egress, '1', 100);
+    session.press(Instant::ZERO, Egress, '1', 100);
     session.speak(at(0), ringing(1, Ingress));
-    session.press(Egress, '2', 100);
+    session.press(Instant::ZERO, Egress, '2', 100);
     // The player reads the packet before the transform does.
     assert_eq!(caller.send(session, 0, 101), Err(DropReason::Converted));
     let info = RelayEvent::Typed { id: ID, side: Ingress, digit: '5', ms: 100 };

@@ -31,6 +31,7 @@ pub fn packets(bytes: &[u8]) {
         silence: Some(Duration::from_millis(100)),
         tap: env::Tap::default(),
         digits: None,
+        audio: None,
     };
     let mut now = Instant::ZERO;
     let mut session = RelaySession::new(now, RelayId(1), entry);

@@ -73,6 +73,7 @@ fn bind(site: &Site, home: &Home, session: Session, first: u8, ports: &Ports) ->
             // No tap until the stream is negotiated.
             tap: Tap::default(),
             digits: None,
+            audio: None,
         };
         if let Err(error) = relay.install(session.stream(index), entry) {
             add(&site.metrics.media_failed);

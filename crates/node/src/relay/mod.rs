@@ -4,7 +4,10 @@
 //! The control side (actors) binds sockets, updates sessions and passes them to a thread through a mailbox. A thread
 //! receives a packet, gets the session's verdict and sends. Each session has its own lock, which both sides hold for
 //! one packet or one update, so an update is in effect as soon as it returns.
+//!
+//! A stream that decodes or encodes moves to one of the codec threads, so that plain streams never wait for it.
 
+mod attachments;
 mod prompts;
 mod shard;
 mod sockets;
@@ -16,12 +19,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use env::{
-    Clock, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId, RelaySide, Speech, SrtpMark,
-    UploadedAudio,
+    Attachment, AttachmentServices, Clock, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId,
+    RelaySide, Speech, SrtpMark, UploadedAudio,
 };
 use machine::Instant;
 use media::RelaySession;
@@ -36,6 +39,10 @@ pub use sound::Sound;
 pub struct SocketRelay {
     clock: Arc<dyn Clock>,
     shards: Vec<Shard>,
+    codec_shards: Vec<Shard>,
+    /// The number of costly streams, and its limit for new calls.
+    costly: AtomicUsize,
+    costly_max: usize,
     shared: Arc<Shared>,
     entries: Mutex<BTreeMap<RelayId, Installed>>,
     floating: BTreeSet<IpAddr>,
@@ -52,6 +59,7 @@ struct Shared {
     except: Mutex<Exempt>,
     /// The RTP capture buffer, if capture is on.
     sound: Option<Arc<Sound>>,
+    consumers: attachments::Consumers,
 }
 
 impl Shared {
@@ -74,6 +82,9 @@ type SharedSession = Arc<Mutex<Option<RelaySession>>>;
 struct Installed {
     session: SharedSession,
     sockets: Arc<Sockets>,
+    /// Whether a codec thread serves it.
+    is_processed: bool,
+    is_costly: bool,
 }
 
 impl SocketRelay {
@@ -95,11 +106,37 @@ impl SocketRelay {
         sound: Option<Arc<Sound>>,
     ) -> io::Result<SocketRelay> {
         let shared = Arc::new(Shared { until: AtomicU64::new(u64::MAX), sound, ..Shared::default() });
-        let shards = (0..shards.max(1))
-            .map(|number| Shard::start(number, Arc::clone(&clock), Arc::clone(&shared)))
-            .collect::<io::Result<Vec<_>>>()?;
-        let (entries, floating, prompts) = (Mutex::default(), BTreeSet::new(), Arc::default());
-        Ok(SocketRelay { clock, shards, shared, entries, floating, prompts })
+        let start = |name: &str| {
+            let start =
+                |number| Shard::start(format!("{name}-{number}"), Arc::clone(&clock), Arc::clone(&shared));
+            (0..shards.max(1)).map(start).collect::<io::Result<Vec<_>>>()
+        };
+        let (shards, codec_shards) = (start("rtp")?, start("codec")?);
+        let (entries, floating, prompts, costly) = Default::default();
+        let costly_max = codec_shards.len() * COSTLY_PER_THREAD;
+        Ok(SocketRelay {
+            clock,
+            shards,
+            codec_shards,
+            costly,
+            costly_max,
+            shared,
+            entries,
+            floating,
+            prompts,
+        })
+    }
+
+    /// Sets the number of streams that may decode or encode G.722 or Opus.
+    pub fn with_codec_budget(mut self, streams: Option<usize>) -> SocketRelay {
+        self.costly_max = streams.unwrap_or(self.costly_max);
+        self
+    }
+
+    /// Sets what stores recordings and connects streams.
+    pub fn with_services(self, services: Arc<dyn AttachmentServices>) -> SocketRelay {
+        self.shared.consumers.services.get_or_init(|| services);
+        self
     }
 
     /// Sets the folder of IVR prompts.
@@ -114,9 +151,10 @@ impl SocketRelay {
         self
     }
 
-    fn shard(&self, id: RelayId) -> Option<&Shard> {
-        let count = self.shards.len() as u64;
-        self.shards.get(usize::try_from(id.0 % count.max(1)).unwrap_or(0))
+    fn post(&self, id: RelayId, installed: &Installed, change: Change) {
+        let shards = if installed.is_processed { &self.codec_shards } else { &self.shards };
+        let index = usize::try_from(id.0 % (shards.len() as u64).max(1)).unwrap_or(0);
+        shards.get(index).into_iter().zip([change]).for_each(|(shard, change)| shard.post(change));
     }
 
     /// Binds what an entry needs, keeping sockets that are bound already.
@@ -128,55 +166,90 @@ impl SocketRelay {
             Some(old) if old.sockets.serve(&entry) => Arc::clone(&old.sockets),
             _ => Arc::new(Sockets::bind(&entry, old.map(|old| &*old.sockets), &self.floating)?),
         };
-        let now = self.clock.now();
-        match old {
+        let (now, is_costly) = (self.clock.now(), entry.audio.as_ref().is_some_and(|it| it.is_costly()));
+        let session = match old {
             Some(old) if keep_session => {
-                let session = Arc::clone(&old.session);
-                if let Some(session) = lock(&session).as_mut() {
-                    session.update(now, entry);
-                }
-                if Arc::ptr_eq(&old.sockets, &sockets) {
-                    if let Some(shard) = self.shard(id) {
-                        shard.post(Change::Disconnect(id));
-                    }
-                    return Ok(());
-                }
-                self.hand_over(id, Installed { session, sockets });
+                lock(&old.session)
+                    .iter_mut()
+                    .zip([entry])
+                    .for_each(|(session, entry)| session.update(now, entry));
+                Arc::clone(&old.session)
             }
             old => {
-                if let Some(old) = old {
-                    lock(&old.session).take();
-                }
+                old.into_iter().for_each(|old| drop(self.end(id, old)));
                 let session = RelaySession::new(now, id, entry);
-                let session = if self.shared.sound.is_some() { session.with_capture() } else { session };
-                let session = Arc::new(Mutex::new(Some(session)));
-                self.hand_over(id, Installed { session, sockets });
+                Arc::new(Mutex::new(Some(if self.shared.sound.is_some() {
+                    session.with_capture()
+                } else {
+                    session
+                })))
             }
+        };
+        let is_processed = lock(&session).as_ref().is_some_and(RelaySession::is_processed);
+        let new = Installed { session, sockets, is_processed, is_costly };
+        match old.filter(|old| keep_session && Arc::ptr_eq(&old.sockets, &new.sockets)) {
+            Some(old) if (old.is_processed, old.is_costly) == (is_processed, is_costly) => {
+                self.post(id, old, Change::Disconnect(id));
+            }
+            _ => self.hand_over(id, &new),
         }
         Ok(())
     }
 
     /// Gives a new or changed entry to its thread.
-    fn hand_over(&self, id: RelayId, installed: Installed) {
-        let Some(shard) = self.shard(id) else { return };
+    fn hand_over(&self, id: RelayId, installed: &Installed) {
         let before = lock(&self.entries).insert(id, installed.clone());
-        if before.is_some() {
-            shard.post(Change::Remove(id));
+        before.into_iter().for_each(|before| self.withdraw(id, &before));
+        self.costly.fetch_add(usize::from(installed.is_costly), Ordering::Relaxed);
+        self.post(
+            id,
+            installed,
+            Change::Add(id, Arc::clone(&installed.session), Arc::clone(&installed.sockets)),
+        );
+    }
+
+    fn withdraw(&self, id: RelayId, installed: &Installed) {
+        self.costly.fetch_sub(usize::from(installed.is_costly), Ordering::Relaxed);
+        self.post(id, installed, Change::Remove(id));
+    }
+
+    /// Ends a session with its files and streams. Its thread drops any further packets.
+    fn end(&self, id: RelayId, installed: &Installed) -> Option<RelaySession> {
+        let mut session = lock(&installed.session).take()?;
+        if installed.is_processed {
+            session.detach_all(self.clock.now());
+            self.deliver(id, installed, &mut session);
+            self.shared.consumers.close(id, 0..=u16::MAX);
         }
-        shard.post(Change::Add(id, installed.session, installed.sockets));
+        Some(session)
+    }
+
+    fn deliver(&self, id: RelayId, installed: &Installed, session: &mut RelaySession) {
+        let is_mute = self.shared.is_mute(self.clock.now(), installed.sockets.ip(RelaySide::Ingress));
+        self.shared.consumers.deliver(id, session, is_mute && !session.is_unleased());
+    }
+
+    /// Changes a session, and moves it to a codec thread if it needs one from now on.
+    fn change(&self, id: RelayId, change: impl FnOnce(&mut RelaySession, Instant)) -> Option<Installed> {
+        let mut installed = lock(&self.entries).get(&id).cloned()?;
+        let is_processed = lock(&installed.session).as_mut().map(|session| {
+            change(session, self.clock.now());
+            self.deliver(id, &installed, session);
+            session.is_processed()
+        })?;
+        if std::mem::replace(&mut installed.is_processed, is_processed) != is_processed {
+            self.hand_over(id, &installed);
+        }
+        Some(installed)
     }
 
     fn play(&self, id: RelayId, speech: Option<Speech>, uploaded: Option<UploadedAudio>) {
-        let session = lock(&self.entries).get(&id).map(|installed| Arc::clone(&installed.session));
-        let (Some(session), Some(shard)) = (session, self.shard(id)) else { return };
         let file = speech.as_ref().and_then(|speech| Some((speech.number, speech.file()?.to_owned())));
-        if let Some(session) = lock(&session).as_mut() {
-            session.speak(self.clock.now(), speech);
-        }
-        shard.post(Change::Play(id));
+        let Some(installed) = self.change(id, |session, now| session.speak(now, speech)) else { return };
+        self.post(id, &installed, Change::Play(id));
         if let Some((number, name)) = file {
             self.prompts.fetch(name, uploaded, move |prompt| {
-                if let Some(session) = lock(&session).as_mut() {
+                if let Some(session) = lock(&installed.session).as_mut() {
                     session.load(number, prompt);
                 }
             });
@@ -195,12 +268,9 @@ impl Relay for SocketRelay {
 
     fn remove(&self, id: RelayId) -> Option<RelayFigures> {
         let installed = lock(&self.entries).remove(&id)?;
-        // Once the session is gone, the thread drops any further packets.
-        let session = lock(&installed.session).take()?;
-        if let Some(shard) = self.shard(id) {
-            shard.post(Change::Remove(id));
-        }
-        Some(session.figures())
+        let session = self.end(id, &installed);
+        self.withdraw(id, &installed);
+        Some(session?.figures())
     }
 
     fn figures(&self, id: RelayId) -> Option<RelayFigures> {
@@ -210,12 +280,7 @@ impl Relay for SocketRelay {
     }
 
     fn recorded(&self, id: RelayId, side: RelaySide, mark: SrtpMark) {
-        let session = lock(&self.entries).get(&id).map(|installed| Arc::clone(&installed.session));
-        if let Some(session) = session
-            && let Some(session) = lock(&session).as_mut()
-        {
-            session.recorded(side, mark);
-        }
+        self.change(id, |session, _| session.recorded(side, mark));
     }
 
     fn speak(&self, id: RelayId, speech: Option<Speech>) {
@@ -227,12 +292,29 @@ impl Relay for SocketRelay {
     }
 
     fn press(&self, id: RelayId, side: RelaySide, digit: char, ms: u16) {
-        let session = lock(&self.entries).get(&id).map(|installed| Arc::clone(&installed.session));
-        if let Some(session) = session
-            && let Some(session) = lock(&session).as_mut()
-        {
-            session.press(side, digit, ms);
+        self.change(id, |session, now| session.press(now, side, digit, ms));
+    }
+
+    fn send_digit(&self, id: RelayId, to: RelaySide, digit: char, ms: u16) {
+        self.change(id, |session, now| session.send_digit(now, to, digit, ms));
+    }
+
+    fn attach(&self, id: RelayId, number: u16, attachment: Option<&Attachment>) {
+        let Some(installed) = self.change(id, |session, now| session.attach(now, number, attachment)) else {
+            return;
+        };
+        match attachment {
+            Some(it) => attachments::Consumers::open(&self.shared, (id, number), &installed.session, it),
+            None => self.shared.consumers.close(id, number..=number),
         }
+    }
+
+    fn set_paused(&self, id: RelayId, is_paused: bool) {
+        self.change(id, |session, now| session.set_paused(now, is_paused));
+    }
+
+    fn has_codec_capacity(&self) -> bool {
+        self.costly.load(Ordering::Relaxed) < self.costly_max
     }
 
     fn poll_events(&self, events: &mut Vec<RelayEvent>) {
@@ -244,6 +326,9 @@ impl Relay for SocketRelay {
         self.shared.until.store(until.as_nanos(), Ordering::SeqCst);
     }
 }
+
+/// Opus to G.722 in both directions then takes about two thirds of a core.
+const COSTLY_PER_THREAD: usize = 50;
 
 /// Locks, also after a panic elsewhere: every critical section here leaves its data whole.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

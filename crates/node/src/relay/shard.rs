@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use env::{Clock, RelayId, RelaySide};
 use machine::Instant;
-use media::{Component, GROWTH_MAX, Verdict};
+use media::{Component, GROWTH_MAX, RelaySession, Verdict};
 use rustix::event::{EventfdFlags, epoll, eventfd};
 use rustix::net::{RecvFlags, SendFlags, connect, connect_unspec, recv, recvfrom, send, sendto};
 
@@ -64,7 +64,7 @@ struct Mailbox {
 }
 
 impl Shard {
-    pub(super) fn start(number: usize, clock: Arc<dyn Clock>, shared: Arc<Shared>) -> io::Result<Shard> {
+    pub(super) fn start(name: String, clock: Arc<dyn Clock>, shared: Arc<Shared>) -> io::Result<Shard> {
         let wake = eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?;
         let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         epoll::add(&poll, &wake, epoll::EventData::new_u64(MAILBOX), epoll::EventFlags::IN)?;
@@ -79,8 +79,7 @@ impl Shard {
             index: BTreeMap::new(),
             playing: BTreeSet::new(),
         };
-        let thread =
-            std::thread::Builder::new().name(format!("rtp-{number}")).spawn(move || relay.run(&*clock))?;
+        let thread = std::thread::Builder::new().name(name).spawn(move || relay.run(&*clock))?;
         Ok(Shard { mailbox, thread: Some(thread) })
     }
 
@@ -105,6 +104,9 @@ impl Drop for Shard {
 
 /// A stream as its thread knows it.
 struct Stream {
+    id: RelayId,
+    /// Until its first sweep, the thread that had it before may still disconnect its sockets.
+    is_new: bool,
     session: SharedSession,
     sockets: Arc<Sockets>,
     /// The peers that the RTP sockets are connected to.
@@ -149,6 +151,19 @@ impl Stream {
         }
     }
 
+    /// Sends what a session's processor has generated, and hands over what it has for files and streams.
+    fn flush(&self, now: Instant, shared: &Shared, session: &mut RelaySession, buffer: &mut [u8]) {
+        let is_mute = |side| shared.is_mute(now, self.sockets.ip(side));
+        while let Some(it) = session.poll_transmit(now, buffer) {
+            if let Some(packet) =
+                buffer.get(..it.length).filter(|_| session.is_unleased() || !is_mute(it.side))
+            {
+                self.send(SocketId::of(it.side, it.component), it.to, packet);
+            }
+        }
+        shared.consumers.deliver(self.id, session, !session.is_unleased() && is_mute(RelaySide::Ingress));
+    }
+
     /// Connects or disconnects a side's RTP socket; true if it is newly connected to `peer`.
     fn set_connected(&mut self, side: RelaySide, peer: Option<SocketAddr>) -> bool {
         let connected = match side {
@@ -179,7 +194,7 @@ struct Worker {
     streams: Vec<Option<Stream>>,
     vacant: Vec<usize>,
     index: BTreeMap<RelayId, usize>,
-    /// The indices of the streams with a playback.
+    /// The indices of the streams with a playback or a processor.
     playing: BTreeSet<usize>,
 }
 
@@ -259,6 +274,9 @@ impl Worker {
         {
             stream.send(which.across(), to, packet);
         }
+        if session.is_processed() {
+            stream.flush(now, &self.shared, session, buffer);
+        }
         true
     }
 
@@ -286,15 +304,18 @@ impl Worker {
             self.streams.push(None);
             self.streams.len() - 1
         });
+        let is_timed =
+            lock(&session).as_ref().is_some_and(|it| it.is_processed() || it.playback_side().is_some());
         for which in SocketId::ALL {
             let data = epoll::EventData::new_u64((index as u64) << 2 | which.bits());
             // A system out of memory for this leaves a silent stream; the silence is reported.
             let _ = epoll::add(&self.poll, sockets.at(which), data, epoll::EventFlags::IN);
         }
         if let Some(slot) = self.streams.get_mut(index) {
-            *slot = Some(Stream { session, sockets, ingress: None, egress: None });
+            *slot = Some(Stream { id, is_new: true, session, sockets, ingress: None, egress: None });
         }
         self.index.insert(id, index);
+        self.playing.extend(is_timed.then_some(index));
     }
 
     fn remove(&mut self, id: RelayId) {
@@ -318,31 +339,42 @@ impl Worker {
         }
     }
 
-    /// Sends the playback packets that are due.
+    /// Sends the packets of players and processors that are due.
     fn play(&mut self, now: Instant, buffer: &mut [u8]) {
         let Worker { streams, playing, shared, .. } = self;
         playing.retain(|index| {
             let Some(Some(stream)) = streams.get(*index) else { return false };
             let mut session = lock(&stream.session);
             let Some(session) = session.as_mut() else { return false };
-            let Some(side) = session.playback_side() else { return false };
-            let is_mute = !session.is_unleased() && !shared.may_play(now, stream.sockets.ip(side));
-            while let Some((to, length)) = session.poll_playback(now, buffer) {
-                if let Some(packet) = buffer.get(..length).filter(|_| !is_mute) {
-                    stream.send(SocketId::rtp(side), to, packet);
+            let side = session.playback_side();
+            if let Some(side) = side {
+                let is_mute = !session.is_unleased() && !shared.may_play(now, stream.sockets.ip(side));
+                // A processor sends whatever the player gives it.
+                while let Some((to, length)) = (!is_mute || !session.is_processed())
+                    .then(|| session.poll_playback(now, buffer))
+                    .flatten()
+                {
+                    if let Some(packet) = buffer.get(..length).filter(|_| !is_mute) {
+                        stream.send(SocketId::rtp(side), to, packet);
+                    }
                 }
+            }
+            if session.is_processed() {
+                session.tick(now);
+                stream.flush(now, shared, session, buffer);
             }
             while let Some(event) = session.poll_event() {
                 lock(&shared.events).push(event);
             }
-            true
+            side.is_some() || session.is_processed()
         });
     }
 
     /// Lets every session detect silence, and connects the sockets of steady peers.
     fn sweep(&mut self, now: Instant, buffer: &mut [u8]) {
         for index in 0..self.streams.len() {
-            let Some(Some(stream)) = self.streams.get(index) else { continue };
+            let Some(Some(stream)) = self.streams.get_mut(index) else { continue };
+            let is_new = std::mem::take(&mut stream.is_new);
             let steady = match lock(&stream.session).as_mut() {
                 None => continue,
                 Some(session) => {
@@ -350,7 +382,8 @@ impl Worker {
                     while let Some(event) = session.poll_event() {
                         lock(&self.shared.events).push(event);
                     }
-                    [RelaySide::Ingress, RelaySide::Egress].map(|side| (side, session.steady(now, side)))
+                    [RelaySide::Ingress, RelaySide::Egress]
+                        .map(|side| (side, session.steady(now, side).filter(|_| !is_new)))
                 }
             };
             for (side, peer) in steady {

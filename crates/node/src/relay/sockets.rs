@@ -31,6 +31,11 @@ impl SocketId {
         }
     }
 
+    /// The socket of a side for a component.
+    pub(super) fn of(side: RelaySide, component: Component) -> SocketId {
+        SocketId(SocketId::rtp(side).0 | u8::from(component == Component::Rtcp))
+    }
+
     pub(super) fn from_bits(bits: u64) -> SocketId {
         SocketId((bits & 3) as u8)
     }

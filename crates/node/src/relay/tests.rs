@@ -108,6 +108,7 @@ impl World {
             silence: None,
             tap: env::Tap::default(),
             digits: None,
+            audio: None,
         })
         .take(100)
         .find(|entry| relay.install(ID, entry.clone()).is_ok())

@@ -87,6 +87,16 @@ impl Switch {
         });
     }
 
+    /// Begins a call that the API places, and gives the key of its INVITE. A floating home is preferred, as it keeps its calls.
+    pub(crate) fn place(&self, placing: &call::Placing) -> Option<call::InviteKey> {
+        let home = self.homes.all().into_iter().min_by_key(|it| self.site.config.is_own(it.media))?;
+        let context = home.context();
+        let (invite, local) = (placing.invite(&context)?, context.addresses.first()?.1);
+        let flow = Flow { transport: Transport::Udp, local, remote: Flow::INTERNAL, connection: 0 };
+        self.received(&home, flow, &invite, Framing::Datagram);
+        route::invite_key(&context.secret, &Message::parse(&invite, Framing::Datagram).ok()?)
+    }
+
     /// Routes one message. Returns whether its source is known.
     fn received(&self, home: &Arc<Home>, flow: Flow, bytes: &[u8], framing: Framing) -> Standing {
         let Some(trace_buffer) = &self.site.trace_buffer else {
@@ -225,7 +235,11 @@ impl Switch {
             }
             return if known { Standing::Known } else { Standing::Stranger };
         };
-        if self.responder.accepts(incoming, &self.rules) {
+        // A recorder repeats `Require: siprec` in its own requests (RFC 7866 §6.2).
+        if self.responder.accepts(
+            incoming,
+            &Rules { extensions: self.rules.extensions.and(sip::verdict::Extensions::SIPREC), ..self.rules },
+        ) {
             incoming.deliver(&self.calls, call);
         }
         Standing::Known

@@ -25,6 +25,8 @@ pub(crate) struct Located {
     /// Hosts that have sent 503 with Retry-After.
     pub(crate) resting: Arc<ExpiringAddresses>,
     pub(crate) network: Arc<dyn env::Network>,
+    pub(crate) relay: Arc<dyn env::Relay>,
+    pub(crate) tenant_networks: Vec<ipnet::IpNet>,
     /// While a hook moves the home's addresses: how long its calls wait for them.
     pub(crate) awaited: Arc<Mutex<Option<Duration>>>,
     /// How long a former holder may keep the home's address without a lease.
@@ -102,6 +104,14 @@ impl Bindings for Located {
 
     fn has_numbered_fields(&self) -> bool {
         self.cluster.read(|state| state.version().has_numbered_fields())
+    }
+
+    fn has_codec_capacity(&self) -> bool {
+        self.relay.has_codec_capacity()
+    }
+
+    fn may_reach(&self, address: IpAddr) -> bool {
+        trunk::may_reach(address, &self.tenant_networks)
     }
 
     fn is_open(&self, connection: u64) -> bool {

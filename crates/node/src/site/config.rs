@@ -50,6 +50,8 @@ pub struct NodeConfig {
     pub media_advertise: Option<IpAddr>,
     /// The ports that RTP and RTCP use.
     pub media_ports: RangeInclusive<u16>,
+    /// The private networks that addresses set by tenants may lead to.
+    pub tenant_networks: Vec<ipnet::IpNet>,
     /// The quarantine of a port pair between calls.
     pub media_rest: Duration,
     /// Whether each thread gets the same share of the calls; otherwise a thread gets some once those before it are busy.
@@ -72,6 +74,10 @@ pub struct NodeConfig {
     pub trace_disk: bool,
     /// The audio of recent calls, if it may be kept.
     pub sound: Option<Arc<Sound>>,
+    /// The storage of recordings.
+    pub recordings: Option<Arc<attachments::Recordings>>,
+    /// Who may play them: `user:NAME` or `token:NAME`.
+    pub playback: Vec<String>,
     /// The HEP3 collector that receives each SIP message.
     pub collector: Option<String>,
     /// The floating homes of the cluster: the same list in every node's file.
@@ -122,6 +128,7 @@ impl NodeConfig {
             media: IpAddr::V4(Ipv4Addr::LOCALHOST),
             media_advertise: None,
             media_ports: 10_000..=20_000,
+            tenant_networks: Vec::new(),
             media_rest: Duration::from_secs(2),
             even_threads: false,
             times: Times::default(),
@@ -133,6 +140,8 @@ impl NodeConfig {
             trace_file: None,
             trace_disk: false,
             sound: None,
+            recordings: None,
+            playback: Vec::new(),
             collector: None,
             floating: Vec::new(),
             cluster: None,

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use call::{CallId, NodeId};
-use call::{Input, Order};
+use call::{Control, Input};
 use cluster::Mark;
 use cluster::detector::Liveness;
 use cluster::log::{SYNC_BOUNDS_US, SyncSample};
@@ -68,7 +68,7 @@ struct NodeReports {
 const REPORT: u8 = 0;
 const HANG_UP: u8 = 1;
 const DEPART: u8 = 2;
-const TRANSFER: u8 = 16;
+const CONTROL: u8 = 16;
 /// The maximum number of indexes that are compared: one of each kind.
 const MARKS_MAX: usize = 5;
 /// The interval between reports.
@@ -191,12 +191,13 @@ impl Reporter {
         self.site.cluster.ask(holder, frame)
     }
 
-    /// Orders a transfer of a call on any node; false if no node carries it.
-    pub(crate) fn transfer_anywhere(&self, call: CallId, order: Order) -> bool {
+    /// Gives an order to a call on any node; false if no node carries it.
+    pub(crate) fn control_anywhere(&self, call: CallId, order: &Control) -> bool {
         if self.calls.has(call) {
-            return self.calls.tell(call, Msg::input(Input::Transfer(Box::new(order))));
+            return self.calls.tell(call, Msg::input(Input::Control(Box::new(order.clone()))));
         }
-        let frame = [&[TRANSFER][..], &call.0.to_be_bytes(), &order.to_bytes()].concat();
+        let frame =
+            [&[CONTROL][..], &call.0.to_be_bytes(), &serde_json::to_vec(order).unwrap_or_default()].concat();
         self.site.cluster.holder_of(call).is_some_and(|holder| self.site.cluster.ask(holder, frame))
     }
 
@@ -224,12 +225,13 @@ impl Reporter {
                     self.calls.hang_up(call);
                 }
             }
-            Some((&TRANSFER, rest)) => {
-                if let Some((id, Some(order))) =
-                    rest.split_first_chunk().map(|(id, order)| (id, Order::from_bytes(order)))
+            Some((&CONTROL, rest)) => {
+                if let Some((id, Some(order))) = rest
+                    .split_first_chunk()
+                    .map(|(id, order)| (id, serde_json::from_slice::<Control>(order).ok()))
                 {
                     self.calls
-                        .tell(CallId(u64::from_be_bytes(*id)), Msg::input(Input::Transfer(Box::new(order))));
+                        .tell(CallId(u64::from_be_bytes(*id)), Msg::input(Input::Control(Box::new(order))));
                 }
             }
             Some((&ADDRESSES, rest)) => {

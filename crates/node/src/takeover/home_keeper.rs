@@ -300,6 +300,8 @@ impl HomeKeeper {
                 undialled: self.undialled.clone(),
                 resting: self.calls.common.resting.clone(),
                 network: self.site.world.network.clone(),
+                relay: self.site.world.relay.clone(),
+                tenant_networks: self.site.config.tenant_networks.clone(),
                 awaited,
                 kept_for: self
                     .site

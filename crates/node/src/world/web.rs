@@ -1,9 +1,11 @@
 //! The production HTTP client and file reader. A URL that a caller supplied can't reach internal machines: it is
 //! fetched only from public addresses, or from hosts that the operator has listed.
 
+use ipnet::IpNet;
+use std::collections::BTreeMap;
 use std::io::{self, Read as _};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use env::BoxFuture;
@@ -26,6 +28,10 @@ pub struct Web {
     hosts: Vec<String>,
     /// Each request has a thread while it lasts.
     threads: Arc<Semaphore>,
+    /// Connects to public addresses and those allowed for tenants.
+    tenants: Agent,
+    /// The look-ups in progress, by host. A slow one must not take the threads of the others.
+    lookups: Mutex<BTreeMap<String, Arc<()>>>,
 }
 
 impl Web {
@@ -46,7 +52,15 @@ impl Web {
             .user_agent("banyan")
             .build();
         let public = Agent::with_parts(config.clone(), DefaultConnector::default(), PublicOnly::default());
-        Web { ours: config.into(), public, hosts, threads: Arc::new(Semaphore::new(THREADS_MAX)) }
+        let (tenants, threads) = (public.clone(), Arc::new(Semaphore::new(THREADS_MAX)));
+        Web { ours: config.into(), public, hosts, threads, tenants, lookups: Mutex::default() }
+    }
+
+    /// Lets the URLs of tenants lead into these networks, too.
+    pub fn with_tenant_networks(mut self, allowed: Vec<IpNet>) -> Web {
+        let resolver = PublicOnly { allowed: Some(allowed), ..PublicOnly::default() };
+        self.tenants = Agent::with_parts(self.ours.config().clone(), DefaultConnector::default(), resolver);
+        self
     }
 
     fn agent(&self, page: &Page) -> Agent {
@@ -62,6 +76,24 @@ impl Documents for Web {
             let _one = threads.acquire_owned().await.map_err(|error| error.to_string())?;
             let fetched = tokio::task::spawn_blocking(move || get(&agent, &page)).await;
             fetched.map_err(|error| error.to_string())?
+        })
+    }
+
+    fn post(&self, question: call::Question) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+        let agent = if question.url.is_restricted { self.tenants.clone() } else { self.ours.clone() };
+        let mut lookups = crate::lock(&self.lookups);
+        lookups.retain(|_, turns| Arc::strong_count(turns) > 1);
+        let turn = lookups
+            .entry(question.url.host().map(|it| it.to_string()).unwrap_or_default())
+            .or_default()
+            .clone();
+        Box::pin(async move {
+            if Arc::strong_count(&turn) > THREADS_MAX + 1 {
+                return Err(format!("{THREADS_MAX} look-ups at this host have no answer yet"));
+            }
+            tokio::task::spawn_blocking(move || (post(&agent, &question), turn).0)
+                .await
+                .map_err(|error| error.to_string())?
         })
     }
 
@@ -95,6 +127,16 @@ fn get(agent: &Agent, page: &Page) -> Result<Option<Vec<u8>>, String> {
     Ok(Some(body))
 }
 
+fn post(agent: &Agent, question: &call::Question) -> Result<Vec<u8>, String> {
+    let request = agent.post(question.url.address()).config().timeout_global(Some(question.timeout)).build();
+    let request = request.content_type("application/json").header("Banyan-Signature", &question.signature);
+    let mut answer = request.send(&question.body[..]).map_err(|error| error.to_string())?;
+    if !answer.status().is_success() {
+        return Err(format!("the answer was {}", answer.status()));
+    }
+    answer.body_mut().with_config().limit(64 << 10).read_to_vec().map_err(|error| error.to_string())
+}
+
 /// A client that trusts these CAs, in PEM form, and has the timeout `patience`.
 pub fn agent(authorities: &[u8], patience: Duration) -> ureq::Agent {
     let roots = parse_pem(authorities).filter_map(|item| match item {
@@ -115,7 +157,11 @@ pub fn agent(authorities: &[u8], patience: Duration) -> ureq::Agent {
 
 /// A resolver that rejects hosts with private addresses.
 #[derive(Debug, Default)]
-struct PublicOnly(DefaultResolver);
+struct PublicOnly {
+    resolver: DefaultResolver,
+    /// For the URLs of tenants: the private networks that the operator allows.
+    allowed: Option<Vec<IpNet>>,
+}
 
 impl Resolver for PublicOnly {
     fn resolve(
@@ -124,55 +170,13 @@ impl Resolver for PublicOnly {
         config: &Config,
         timeout: NextTimeout,
     ) -> Result<ResolvedSocketAddrs, Error> {
-        let found = self.0.resolve(uri, config, timeout)?;
-        if found.iter().all(|at| is_public(at.ip())) {
+        let found = self.resolver.resolve(uri, config, timeout)?;
+        if found.iter().all(|at| trunk::may_reach(at.ip(), self.allowed.as_deref().unwrap_or_default())) {
             return Ok(found);
         }
         let host = uri.host().unwrap_or_default();
-        Err(Error::Other(
-            format!("{host} has a private address, and [sip.stir] hosts does not name it").into(),
-        ))
-    }
-}
-
-/// Whether an address is globally reachable (IANA's registries of special addresses, RFC 6890).
-fn is_public(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V4(address) => is_public_v4(address),
-        IpAddr::V6(address) => is_public_v6(address),
-    }
-}
-
-fn is_public_v4(address: Ipv4Addr) -> bool {
-    let [a, b, c, _] = address.octets();
-    !matches!(
-        (a, b, c),
-        (0 | 10 | 127 | 224.., ..)
-            | (100, 64..=127, _)
-            | (169, 254, _)
-            | (172, 16..=31, _)
-            | (192, 0, 0 | 2)
-            | (192, 88, 99)
-            | (192, 168, _)
-            | (198, 18 | 19, _)
-            | (198, 51, 100)
-            | (203, 0, 113)
-    )
-}
-
-fn is_public_v6(address: Ipv6Addr) -> bool {
-    let [a, b, c, d, e, f, high, low] = address.segments();
-    let inside = || {
-        let [a, b] = high.to_be_bytes();
-        let [c, d] = low.to_be_bytes();
-        Ipv4Addr::new(a, b, c, d)
-    };
-    match (a, b) {
-        // An IPv4 address by way of a translator (RFC 6052 §2.1).
-        (0x64, 0xFF9B) => (c, d, e, f) == (0, 0, 0, 0) && is_public_v4(inside()),
-        // IETF protocol assignments, documentation, and embedded IPv4 addresses (RFC 3056).
-        (0x2001, 0..=0x1FF | 0xDB8) | (0x2002, _) | (0x3FFF, 0..=0xFFF) => false,
-        _ => (0x2000..=0x3FFF).contains(&a),
+        let setting = if self.allowed.is_some() { "media.tenant_networks" } else { "[sip.stir] hosts" };
+        Err(Error::Other(format!("{host} has a private address, and {setting} does not name it").into()))
     }
 }
 
@@ -181,7 +185,7 @@ const THREADS_MAX: usize = 64;
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use trunk::is_public;
 
     #[test]
     fn private_and_special_addresses_are_not_public() {

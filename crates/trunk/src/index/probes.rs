@@ -142,8 +142,11 @@ fn peer(spec: &TargetSpec) -> Option<SipTarget> {
         TargetSpec::Sip(target) => Some(target.peer()),
         TargetSpec::Srv(domain) => Some(SipTarget::of_domain(domain).peer()),
         TargetSpec::Scheduled(it) => peer(&it.target),
-        TargetSpec::Account(_) | TargetSpec::Flow(_) | TargetSpec::Number(_) | TargetSpec::Trunk { .. } => {
-            None
-        }
+        TargetSpec::Stream(_)
+        | TargetSpec::Lookup(_)
+        | TargetSpec::Account(_)
+        | TargetSpec::Flow(_)
+        | TargetSpec::Number(_)
+        | TargetSpec::Trunk { .. } => None,
     }
 }

@@ -11,7 +11,8 @@ use crate::words::words;
 settings! {
     /// Delivery of calls to its numbers.
     Delivery {
-        /// In order: `account:1`, `sip:HOST:PORT;transport=tcp`, `srv:DOMAIN`, `number:+31…`, `trunk:NAME:USER`, `flow:NAME`.
+        /// In order: `account:1`, `sip:HOST:PORT;transport=tcp`, `srv:DOMAIN`, `number:+31…`, `trunk:NAME:USER`, `flow:NAME`,
+        /// `stream:wss://…`, `lookup:https://…`.
         /// Each may be followed by `during SCHEDULE` or `outside SCHEDULE`.
         1 targets: Vec<TargetSpec> = vec![TargetSpec::Account(1), TargetSpec::Account(2)], Any;
         /// Targets to try when the trunk is unreachable, malfunctioning or full.
@@ -30,6 +31,10 @@ settings! {
         8 unmatched: u16 = 404, Status;
         /// The maximum duration of a call.
         9 max_duration: Duration = Duration::from_secs(4 * 3600), Any;
+        /// The time that a `lookup:` target has to answer, before the next target is tried.
+        10 lookup_timeout: Duration = Duration::from_secs(2), Any, since 14;
+        /// The number of the key that signs its look-ups. Another number gives another key.
+        11 lookup_key: u32 = 1, Within(1, 1_000_000), since 14;
     }
 }
 

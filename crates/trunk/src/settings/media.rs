@@ -76,6 +76,21 @@ settings! {
         /// Whether it may be sent an INVITE without SDP. If not, Banyan makes the offer, with the codecs that both parties
         /// allow. For anchored media.
         16 late_offer: bool = true, Any, since 14;
+        /// Transcoding between PCMA, PCMU, G.722 and Opus. `auto`: if the callee allows no codec of the offer, or refuses it with
+        /// 488. `always`: the first offer has all four that the callee allows. `never`, which either party can say.
+        17 transcode: Transcode = Transcode::Auto, OneOf, since 14;
+    }
+}
+
+words! {
+    /// When a callee is offered codecs that the caller lacks.
+    Transcode {
+        /// If the call would fail otherwise.
+        Auto = "auto",
+        /// In every first offer.
+        Always = "always",
+        /// Never.
+        Never = "never",
     }
 }
 

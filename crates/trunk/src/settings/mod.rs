@@ -12,6 +12,7 @@ mod limits;
 mod media;
 mod outbound;
 mod portability;
+mod recording;
 mod redirect;
 mod tls;
 
@@ -24,10 +25,11 @@ pub use identity::{
 pub use ipnet::IpNet;
 pub use limits::{Answers, Destinations, LimitKind, Limits};
 pub use media::{
-    Dtmf, Media, MediaMode, Nat, PortRange, Probe, Refresh, Reinvite, SessionTimer, Srtp, Timers,
+    Dtmf, Media, MediaMode, Nat, PortRange, Probe, Refresh, Reinvite, SessionTimer, Srtp, Timers, Transcode,
 };
 pub use outbound::{Forwarding, NumberParameter, Outbound, RequestUser, TrunkGroupIn};
 pub use portability::{OnFailure, Portability};
+pub use recording::{Recording, RecordingFormat, SiprecMode};
 pub use redirect::{EmbeddedHeaders, HostPattern, Redirect, Untrusted, parse_network};
 pub use tls::Tls;
 
@@ -65,6 +67,8 @@ settings! {
         14 outbound: Outbound = Outbound::default(), Table;
         /// `[trunk.tls]`.
         15 tls: Tls = Tls::default(), Table;
+        /// `[trunk.recording]`.
+        16 recording: Recording = Recording::default(), Table;
     }
 }
 

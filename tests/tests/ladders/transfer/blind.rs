@@ -223,7 +223,10 @@ fn an_operator_orders_it_at_another_node() {
     let (customer, agent) = peers.incoming();
     ladder.wait(Duration::from_millis(200));
     let order = Order { side: Side::Egress, target: TransferTarget::Number(TARGET.to_owned()) };
-    assert!(ladder.at(ladder.idle_node(), |node| node.transfer(only_call(node), order)));
+    assert!(ladder.at(ladder.idle_node(), |node| node.control(
+        only_call(node),
+        &call::Control { id: 1, tenant: None, action: call::Action::Transfer(order) }
+    )));
     let target = peers.carrier.is_called().responds(200).receives("ACK");
     agent.receives("BYE").responds(200);
     customer.talks_with(target).hangs_up_on(target);

@@ -46,6 +46,9 @@ impl Dialer {
         keeps_status: bool,
     ) -> Option<Verdict> {
         let (number, target) = self.attempt.as_ref().map(|it| (it.number + 1, it.target))?;
+        if self.target().is_some_and(|it| it.lookup().is_some()) && status != 404 {
+            cx.note("lookup-failed");
+        }
         let (view, ended) =
             (response.as_deref().map(OwnedMessage::view), AttemptEnd { status, at: cx.wall() });
         let mut next = Attempt::plain(number, target, ended);
@@ -83,7 +86,7 @@ impl Dialer {
     }
 
     /// Whether the same host gets another INVITE: with the interval that it demands (RFC 4028 §7.3), with credentials
-    /// (RFC 3261 §22.3), or without SRTP.
+    /// (RFC 3261 §22.3), without SRTP, or with other codecs.
     fn retries(&mut self, cx: &Scope, media: &mut Media, response: Option<&Message<'_>>) -> bool {
         let status = response.and_then(Message::status).unwrap_or_default();
         let demanded = response.filter(|_| status == 422).and_then(|it| it.min_se().ok().flatten());
@@ -91,7 +94,12 @@ impl Dialer {
             self.challenge = Some(Box::new(challenge));
             return true;
         }
-        if demanded > self.session_expires || media.retry_in_clear(cx, status) {
+        // A target that the operator wants after 488 comes before transcoding.
+        let is_last = || self.target_index().and_then(|it| self.next_target(cx, it, status, true)).is_none();
+        if demanded > self.session_expires
+            || media.retry_in_clear(cx, status)
+            || (status == 488 && is_last() && media.retry_transcoded(cx))
+        {
             self.session_expires = self.session_expires.max(demanded);
             self.challenge.iter_mut().for_each(|challenge| challenge.use_again());
             return true;
@@ -146,7 +154,9 @@ impl Dialer {
             status => trunk::Outcome::Status(status),
         };
         targets.get(usize::from(current) + 1)?;
-        if delivery.after(outcome, self.has_progressed) == trunk::Next::NextTarget {
+        if targets.get(usize::from(current))?.lookup().is_some()
+            || delivery.after(outcome, self.has_progressed) == trunk::Next::NextTarget
+        {
             return Some(current + 1);
         }
         next_device(targets, current).filter(|_| delivery.tries_next_device(outcome))

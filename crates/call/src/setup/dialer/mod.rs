@@ -1,8 +1,10 @@
 //! Calls the targets of a plan in turn, until one answers (RFC 3261 §13.2).
 
+mod asking;
 mod failover;
 mod host_failover;
 
+use crate::media::transcoding::is_listed;
 use crate::wire::description::description;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -48,7 +50,7 @@ pub(crate) enum Dialled {
     Response(u16),
     /// The call can't go on: the caller gets this response.
     Refuse(Answer),
-    /// The target is an IVR flow.
+    /// The target is an IVR flow or a voice bot.
     Flow,
 }
 
@@ -203,6 +205,11 @@ impl Dialer {
         self.admit.plan.targets.get(usize::from(self.attempt.as_ref()?.target))
     }
 
+    /// The index of that target in the plan.
+    pub fn target_index(&self) -> Option<u16> {
+        self.attempt.as_ref().map(|it| it.target)
+    }
+
     pub fn invite(&self) -> Option<&ClientInvite> {
         self.attempt.as_ref()?.invite.as_ref()
     }
@@ -291,7 +298,10 @@ impl Dialer {
             outgrown: None,
             end: End::Open,
         });
-        if chosen.flow().is_some() {
+        if let Some(url) = chosen.lookup() {
+            return self.ask(cx, url);
+        }
+        if chosen.is_application() {
             return Some(Dialled::Flow);
         }
         // Targets from a redirect or an IVR flow were not checked at admission.
@@ -373,6 +383,10 @@ impl Dialer {
         let local = cx.context().address_towards(&target.party, transport, remote)?;
         let flow = Flow { transport, local, remote, connection: way_to(target) };
         let offer = match media.egress_offer(cx, flow) {
+            // Another carrier may take the caller's own codecs.
+            Ok(_) if media.is_recoding() && has_native_carrier(cx, media, target, later) => {
+                return Some(Dialled::Failed(488));
+            }
             Ok(offer) => offer,
             Err(answer) if answer.status == 488 && later.iter().any(|it| it.party != target.party) => {
                 return Some(Dialled::Failed(488));
@@ -562,6 +576,20 @@ impl Dialer {
         }
         Some(AbandonedInvite { invite, is_answered, is_last, account })
     }
+}
+
+/// Whether a target is a carrier that allows no codec of the caller, while a later one does.
+fn has_native_carrier(identity: &Identity, media: &Media, target: &Target, later: &[Target]) -> bool {
+    let invited = media.invited();
+    let Ok(offer) = sdp::Session::parse(&invited) else { return false };
+    let allows = |target: &Target, name: &str| is_listed(settings(identity.resources(), &target.party), name);
+    let codecs = || offer.audio().into_iter().flat_map(sdp::Media::codecs).filter(sdp::Codec::is_primary);
+    let is_native = |target: &Target| {
+        codecs().any(|it| allows(target, it.name) && is_listed(identity.settings(Side::Ingress), it.name))
+    };
+    target.party.trunk().is_none()
+        && !is_native(target)
+        && later.iter().any(|it| it.party.trunk().is_none() && is_native(it))
 }
 
 /// The first response ends `timers.no_response`. If it is a 100, `timers.progress` runs until any other response.

@@ -544,7 +544,11 @@ impl World {
                     }
                     self.call.handle(self.now, self.wall, Input::Quality { ingress: None, egress: None });
                 }
-                Output::Locate { .. } => {}
+                Output::Relay(call::RelayChange::SendDigit(index, side, digit, _)) => {
+                    self.relay.push(format!("{index} send {side:?} {digit}"))
+                }
+                Output::Relay(call::RelayChange::Attach(..) | call::RelayChange::Pause(..)) => {}
+                Output::Locate { .. } | Output::Ask { .. } => {}
                 Output::LocatePeer { name, wanted, .. } => self.sought.push((name, wanted)),
             }
         }
@@ -661,6 +665,7 @@ pub fn name_of(command: &CallCommand) -> &'static str {
             Change::Transfers(_) => "Transfers",
             Change::Replace(_) => "Replace",
             Change::Proof(_) => "Proof",
+            Change::Services(_) => "Services",
         },
     }
 }

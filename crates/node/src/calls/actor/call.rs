@@ -349,6 +349,7 @@ impl CallActor {
                         call.heard_again(now);
                     }
                 }
+                Output::Ask(question) => self.ask(me, *question),
                 Output::Relay(change) => self.relay(me, state.id, &state.committer, change),
                 Output::Event(event) => self.calls.note(state.id, event),
                 Output::Ended(remains) => ended = Some(remains),
@@ -397,6 +398,28 @@ impl CallActor {
         });
     }
 
+    fn ask(&self, me: &ActorRef<Msg>, question: call::Question) {
+        let (me, attempt) = (me.clone(), question.attempt);
+        let answer =
+            self.calls.site.world.documents.as_ref().map(|it| (question.url.shown(), it.post(question)));
+        self.calls.site.spawn("lookup", async move {
+            let body = match answer {
+                Some((url, answer)) => {
+                    answer.await.inspect_err(|why| tracing::warn!(url, why, "a look-up has failed")).ok()
+                }
+                None => None,
+            };
+            let _ = me.send_message(Msg::input(Input::Routed(attempt, body)));
+        });
+    }
+
+    /// Runs `change` on a stream at once: a pause must hold before its order is committed.
+    fn on_stream(&self, id: CallId, index: u8, change: impl FnOnce(&dyn env::Relay, env::RelayId)) {
+        if let Some(session) = self.calls.session(id) {
+            change(&*self.calls.site.world.relay, session.stream(index));
+        }
+    }
+
     fn relay(&self, me: &ActorRef<Msg>, id: CallId, committer: &Committer, change: RelayChange) {
         match change {
             RelayChange::Set(index, entry) => {
@@ -420,6 +443,15 @@ impl CallActor {
                 if let Some((_, media)) = self.calls.media(id) {
                     media.send(media::Msg::Dtmf(index, side, digit, ms));
                 }
+            }
+            RelayChange::SendDigit(index, to, digit, ms) => {
+                self.on_stream(id, index, |it, id| it.send_digit(id, to.into(), digit, ms))
+            }
+            RelayChange::Attach(index, number, what) => {
+                self.on_stream(id, index, |it, id| it.attach(id, number, what.as_deref()))
+            }
+            RelayChange::Pause(index, is_paused) => {
+                self.on_stream(id, index, |it, id| it.set_paused(id, is_paused))
             }
             RelayChange::Recorded(mark) => {
                 if let Some((_, media)) = self.calls.media(id) {

@@ -2,7 +2,7 @@
 //! and removes the session's streams at the end. It never sees packets.
 //!
 //! Its commands wait in a queue that outlives it, and its streams stay in the relay when it fails. So a successor continues with
-//! the next command, and audio has no gap. Only [`set`], [`counted`] and [`last_packet`] bypass the queue.
+//! the next command, and audio has no gap. Entries, attachments, pauses and statistics bypass the queue.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -151,7 +151,7 @@ impl MediaSessions {
 
     /// Routes an event of the relay to its session.
     pub(crate) fn noticed(&self, event: RelayEvent) {
-        use RelayEvent::{Digit, Forged, Heard, Latched, Mark, Said, Silent, Typed};
+        use RelayEvent::{Attachment, Digit, Forged, Heard, Latched, Mark, Said, Silent, Typed};
         let (Latched { id, .. }
         | Silent { id, .. }
         | Heard { id, .. }
@@ -159,6 +159,7 @@ impl MediaSessions {
         | Mark { id, .. }
         | Said { id, .. }
         | Typed { id, .. }
+        | Attachment { id, .. }
         | Digit { id, .. }) = event;
         let handle = lock(&self.handles).get(&Session::number_of(id)).cloned();
         if let Some(handle) = handle {
@@ -254,7 +255,7 @@ impl MediaActor {
     fn play(&self, stream: RelayId, speech: Option<Speech>) {
         let site = &self.calls.site;
         let uploaded = match speech.as_ref().map(|it| &it.sound) {
-            Some(Sound::Prompt { name, tenant, .. }) => site
+            Some(Sound::Prompt { name, tenant, .. } | Sound::Music { name, tenant, .. }) => site
                 .cluster
                 .read(|state| state.prompts().played(tenant.as_deref(), name).map(|it| it.audio().clone())),
             _ => None,
@@ -281,6 +282,7 @@ impl MediaActor {
             RelayEvent::Said { number, heard, .. } => Input::Said(number, heard),
             RelayEvent::Typed { side, digit, ms, .. } => Input::Typed(side_of(side), digit, ms),
             RelayEvent::Digit { digit, .. } => Input::Digit(digit),
+            RelayEvent::Attachment { number, event, .. } => Input::Attachment(number, event),
             // Only silence is reported to the call.
             RelayEvent::Heard { .. } => return,
         };

@@ -74,6 +74,7 @@ fn entry([ingress, egress]: [SideConfig; 2]) -> RelayEntry {
         silence: Some(std::time::Duration::from_secs(10)),
         tap: env::Tap::default(),
         digits: None,
+        audio: None,
     }
 }
 

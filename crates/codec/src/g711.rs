@@ -1,8 +1,11 @@
 //! G.711: sixteen bits of a sample as eight (ITU-T G.711, tables 1a to 2b).
 
+use std::sync::LazyLock;
+
 use env::Law;
 
 /// Encodes a linear sample.
+#[inline]
 pub fn encode(law: Law, sample: i16) -> u8 {
     match law {
         Law::A => to_a_law(sample),
@@ -11,11 +14,22 @@ pub fn encode(law: Law, sample: i16) -> u8 {
 }
 
 /// Decodes an octet to a linear sample.
+#[inline]
 pub fn decode(law: Law, octet: u8) -> i16 {
     match law {
         Law::A => from_a_law(octet),
         Law::Mu => from_mu_law(octet),
     }
+}
+
+/// The octet of the other law for each octet of this one.
+pub fn translation(from: Law) -> &'static [u8; 256] {
+    static TABLES: LazyLock<[[u8; 256]; 2]> = LazyLock::new(|| {
+        [(Law::A, Law::Mu), (Law::Mu, Law::A)]
+            .map(|(from, to)| std::array::from_fn(|it| encode(to, decode(from, it as u8))))
+    });
+    let [from_a, from_mu] = &*TABLES;
+    if from == Law::A { from_a } else { from_mu }
 }
 
 /// Eight segments, each twice as wide as the one before it; every second bit is inverted.

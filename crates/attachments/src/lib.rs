@@ -1,0 +1,48 @@
+//! The world's end of a call's attachments: WebSocket streams to voice bots and listeners, and recordings in a directory or in S3.
+//!
+//! The relay hands over audio without waiting; every queue here is bounded. Absent by design: SIP, RTP, and the state of calls.
+
+mod assembly;
+mod recordings;
+mod store;
+mod stream;
+mod upload;
+
+use std::io;
+use std::sync::Arc;
+
+use env::{Attachment, AttachmentServices, Consumer, Feedback};
+use ipnet::IpNet;
+
+pub use recordings::Recordings;
+pub use store::{Bucket, Directory, Store};
+
+/// The services of a node.
+pub struct Services {
+    streams: stream::Streams,
+    recordings: Option<Arc<Recordings>>,
+}
+
+impl Services {
+    /// Starts the thread of the streams. They trust the CAs in PEM form; those of tenants may also lead into `allowed`.
+    ///
+    /// # Errors
+    /// The system gives no thread.
+    pub fn start(
+        authorities: &[u8],
+        allowed: Vec<IpNet>,
+        recordings: Option<Arc<Recordings>>,
+    ) -> io::Result<Services> {
+        Ok(Services { streams: stream::Streams::start(authorities, allowed)?, recordings })
+    }
+}
+
+impl AttachmentServices for Services {
+    fn open(&self, attachment: &Attachment, feedback: Arc<dyn Feedback>) -> Option<Box<dyn Consumer>> {
+        match attachment {
+            Attachment::Stream(stream) => Some(self.streams.open(stream.clone(), feedback)),
+            Attachment::File(file) => upload::open(self.recordings.as_ref()?, file, feedback),
+            Attachment::Fork(_) => None,
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! The client of a WebSocket in Twilio's Media Streams format.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use env::{AttachmentEvent, AttachmentOutput, BotCommand, Consumer, Feedback, MediaStream, RelaySide};
+use futures::{SinkExt as _, StreamExt as _};
+use ipnet::IpNet;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName};
+use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsConnector;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
+use tokio_tungstenite::tungstenite::{Message, protocol::WebSocketConfig};
+
+/// All streams of a node, on one thread.
+pub(crate) struct Streams {
+    runtime: tokio::runtime::Handle,
+    tls: TlsConnector,
+    allowed: Arc<[IpNet]>,
+}
+
+trait Connection: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Connection for T {}
+type Socket = WebSocketStream<Box<dyn Connection>>;
+
+impl Streams {
+    pub fn start(authorities: &[u8], allowed: Vec<IpNet>) -> io::Result<Streams> {
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities).flatten());
+        let config =
+            rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let config = config.with_safe_default_protocol_versions().map_err(io::Error::other)?;
+        let tls = TlsConnector::from(Arc::new(config.with_root_certificates(roots).with_no_client_auth()));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let handle = runtime.handle().clone();
+        std::thread::Builder::new()
+            .name("streams".into())
+            .spawn(move || runtime.block_on(std::future::pending::<()>()))?;
+        Ok(Streams { runtime: handle, tls, allowed: allowed.into() })
+    }
+
+    pub fn open(&self, stream: MediaStream, feedback: Arc<dyn Feedback>) -> Box<dyn Consumer> {
+        let ((sender, outputs), tls, allowed) =
+            (mpsc::channel(QUEUED_MAX), self.tls.clone(), self.allowed.clone());
+        self.runtime.spawn(async move {
+            let mut client = Client { stream, feedback, outputs, sequence: 0, chunks: [0; 2] };
+            let result = match timeout(CONNECT, connect(&client.stream, tls, &allowed)).await {
+                Ok(Ok(socket)) => client.run(socket).await,
+                Ok(Err(why)) => Err(why),
+                Err(_) => Err("timeout"),
+            };
+            if let Err(why) = result {
+                tracing::warn!(call = client.stream.call, why, "a stream has failed");
+                client.feedback.report(AttachmentEvent::Failed(why));
+            }
+        });
+        Box::new(Queue(sender))
+    }
+}
+
+struct Queue(mpsc::Sender<AttachmentOutput>);
+
+impl Consumer for Queue {
+    fn take(&self, output: AttachmentOutput) {
+        // The queue fills only while a write hangs, and that ends the stream.
+        let _ = self.0.try_send(output);
+    }
+}
+
+async fn connect(stream: &MediaStream, tls: TlsConnector, allowed: &[IpNet]) -> Result<Socket, &'static str> {
+    let mut request = stream.url.as_str().into_client_request().map_err(|_| "bad-url")?;
+    let (uri, is_secure) = (request.uri().clone(), stream.url.starts_with("wss:"));
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+    if let Some((user, _)) = uri.authority().and_then(|it| it.as_str().rsplit_once('@')) {
+        let value = format!("Basic {}", BASE64.encode(sip::decode(user.as_bytes())));
+        request.headers_mut().insert("authorization", value.parse().map_err(|_| "bad-url")?);
+    }
+    let port = uri.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
+    let found: Vec<_> =
+        tokio::net::lookup_host((host.as_str(), port)).await.map_err(|_| "unreachable")?.collect();
+    if stream.is_restricted && !found.iter().all(|it| trunk::may_reach(it.ip(), allowed)) {
+        return Err("private-address");
+    }
+    let tcp = TcpStream::connect(&found[..]).await.map_err(|_| "unreachable")?;
+    let _ = tcp.set_nodelay(true);
+    let connection: Box<dyn Connection> = match is_secure {
+        true => Box::new(
+            tls.connect(ServerName::try_from(host).map_err(|_| "bad-url")?, tcp).await.map_err(|_| "tls")?,
+        ),
+        false => Box::new(tcp),
+    };
+    let config = WebSocketConfig::default()
+        .read_buffer_size(8 << 10)
+        .max_message_size(Some(MESSAGE_MAX))
+        .max_frame_size(Some(MESSAGE_MAX));
+    Ok(tokio_tungstenite::client_async_with_config(request, connection, Some(config))
+        .await
+        .map_err(|_| "refused")?
+        .0)
+}
+
+struct Client {
+    stream: MediaStream,
+    feedback: Arc<dyn Feedback>,
+    outputs: mpsc::Receiver<AttachmentOutput>,
+    sequence: u64,
+    chunks: [u64; 2],
+}
+
+impl Client {
+    async fn run(&mut self, mut socket: Socket) -> Result<(), &'static str> {
+        send(
+            &mut socket,
+            Message::text(
+                json!({ "event": "connected", "protocol": "Call", "version": "1.0.0" }).to_string(),
+            ),
+        )
+        .await?;
+        send(&mut socket, self.start()).await?;
+        let (mut heard, mut received, mut pings) =
+            (Instant::now(), 0, tokio::time::interval_at(Instant::now() + PING, PING));
+        loop {
+            tokio::select! {
+                output = self.outputs.recv() => match output {
+                    Some(output) => if let Some(message) = self.encode(output) { send(&mut socket, message).await? },
+                    None => break,
+                },
+                message = socket.next() => match message {
+                    Some(Ok(Message::Close(_))) => {
+                        let _ = timeout(PING, socket.flush()).await;
+                        self.closed();
+                        return Ok(());
+                    }
+                    Some(Ok(message)) => {
+                        (heard, received) = (Instant::now(), received + message.len() + 256);
+                        if received > RECEIVED_MAX || !self.obey(&message) {
+                            return Err("flood");
+                        }
+                        tokio::task::yield_now().await;
+                    }
+                    Some(Err(_)) | None => return Err("connection-lost"),
+                },
+                _ = pings.tick() => {
+                    if heard.elapsed() > PING * 3 {
+                        return Err("timeout");
+                    }
+                    received = 0;
+                    send(&mut socket, Message::Ping(Vec::new().into())).await?;
+                }
+            }
+        }
+        let stop =
+            self.message("stop", json!({ "accountSid": self.stream.account, "callSid": self.stream.call }));
+        let _ = send(&mut socket, stop).await.and(send(&mut socket, Message::Close(None)).await);
+        let _ = timeout(PING, async { while socket.next().await.is_some_and(|it| it.is_ok()) {} }).await;
+        Ok(())
+    }
+
+    /// A bot's last words are played before its call goes on.
+    fn closed(&self) {
+        if self.stream.is_two_way {
+            self.feedback.command(BotCommand::Finish);
+        } else {
+            self.feedback.report(AttachmentEvent::Closed);
+        }
+    }
+
+    fn start(&mut self) -> Message {
+        let MediaStream { account, call, stream, tracks, parameters, .. } = &self.stream;
+        let tracks: Vec<_> =
+            TRACKS.iter().zip(tracks).filter_map(|(name, is_on)| is_on.then_some(name)).collect();
+        let parameters: serde_json::Map<_, _> =
+            parameters.iter().map(|(name, value)| (name.clone(), json!(value))).collect();
+        let format = json!({ "encoding": "audio/x-mulaw", "sampleRate": 8_000, "channels": 1 });
+        let start = json!({
+            "accountSid": account, "streamSid": stream, "callSid": call, "tracks": tracks, "mediaFormat": format, "customParameters": parameters,
+        });
+        self.message("start", start)
+    }
+
+    fn encode(&mut self, output: AttachmentOutput) -> Option<Message> {
+        Some(match output {
+            AttachmentOutput::Frame { from, at_ms, audio } => {
+                let (track, chunk) =
+                    TRACKS.iter().zip(&mut self.chunks).nth(usize::from(from == RelaySide::Egress))?;
+                *chunk += 1;
+                let media = json!({ "track": track, "chunk": chunk.to_string(), "timestamp": at_ms.to_string(), "payload": BASE64.encode(audio) });
+                self.message("media", media)
+            }
+            AttachmentOutput::Digit(digit) => {
+                self.message("dtmf", json!({ "track": "inbound_track", "digit": digit }))
+            }
+            AttachmentOutput::Mark(name) => self.message("mark", json!({ "name": name })),
+            AttachmentOutput::Part { .. } => return None,
+        })
+    }
+
+    fn message(&mut self, event: &str, content: Value) -> Message {
+        self.sequence += 1;
+        let message = json!({ "event": event, "sequenceNumber": self.sequence.to_string(), event: content, "streamSid": self.stream.stream });
+        Message::text(message.to_string())
+    }
+
+    /// Executes a bot's message; nonsense is ignored. False if its queue is full.
+    fn obey(&self, message: &Message) -> bool {
+        let value = message
+            .to_text()
+            .ok()
+            .filter(|_| self.stream.is_two_way)
+            .and_then(|it| serde_json::from_str::<Value>(it).ok());
+        let text = |pointer| value.as_ref()?.pointer(pointer)?.as_str();
+        let command = match text("/event") {
+            Some("media") => {
+                text("/media/payload").and_then(|it| BASE64.decode(it).ok()).map(BotCommand::Play)
+            }
+            Some("mark") => text("/mark/name").map(|it| BotCommand::Mark(it.to_owned())),
+            Some("clear") => Some(BotCommand::Clear),
+            _ => None,
+        };
+        command.is_none_or(|command| self.feedback.command(command))
+    }
+}
+
+async fn send(socket: &mut Socket, message: Message) -> Result<(), &'static str> {
+    timeout(PING, socket.send(message)).await.map_err(|_| "slow")?.map_err(|_| "connection-lost")
+}
+
+const TRACKS: [&str; 2] = ["inbound", "outbound"];
+const CONNECT: Duration = Duration::from_secs(3);
+/// The interval between pings, and the longest time that a write may take.
+const PING: Duration = Duration::from_secs(5);
+/// Two tracks for longer than that time.
+const QUEUED_MAX: usize = 1_024;
+const MESSAGE_MAX: usize = 4 << 20;
+/// Between two pings: several times the audio that a bot may queue.
+const RECEIVED_MAX: usize = 16 << 20;

@@ -1,0 +1,82 @@
+//! The target `stream:`: the application answers the caller and joins it to a voice bot. When the bot fails or closes, the next
+//! target follows, or else the flow's next step.
+
+use env::{Attachment, AttachmentEvent};
+
+use super::application::{Next, Runner};
+use super::ivr::{Act, IvrEvent};
+use crate::base::io::RelayChange;
+use crate::base::scope::Waiting;
+use crate::media::playback;
+use crate::record::{Attempt, AttemptEnd, Facts};
+use crate::wire::bot::StreamFacts;
+
+/// The bot that has the call.
+#[derive(Debug)]
+pub(super) struct Bot {
+    /// The index of its target in the plan.
+    pub target: u16,
+    /// The stream that it is attached to, and its number there.
+    pub attached: Option<(u8, u16)>,
+}
+
+impl Runner<'_> {
+    /// Answers the caller, or attaches the bot once that is done.
+    pub(super) fn serve_bot(&mut self) -> Option<Next> {
+        if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
+            self.record(Waiting::Lazy);
+        }
+        if !self.app.ivr.answered {
+            return self.perform(Act::Answer);
+        }
+        self.app.stop_playback(self.cx);
+        let (admit, bot) =
+            (self.app.admit.clone(), self.app.bot.as_mut().filter(|it| it.attached.is_none())?);
+        let target = admit.plan.targets.get(usize::from(bot.target))?;
+        let tenant = self.cx.resources().trunks.get(target.party.name()).and_then(|it| it.tenant.as_ref());
+        let from = if admit.caller.private { Facts::WITHHELD } else { &admit.caller.number };
+        let facts = StreamFacts { call: self.cx.id(), tenant, numbers: [from, &admit.plan.called] };
+        // Above the numbers of recordings and listeners.
+        let number = 0x8000 | bot.target;
+        let mut stream = facts.stream(self.cx.context(), number, target.stream()?, None);
+        stream.parameters.extend(target.headers.iter().flatten().cloned());
+        let index = playback::stream(self.media).unwrap_or(0);
+        bot.attached = Some((index, number));
+        self.cx.relay(RelayChange::Attach(index, number, Some(Box::new(Attachment::Stream(stream)))));
+        None
+    }
+
+    /// Takes an event of an attachment, if that is the bot.
+    pub fn bot_event(&mut self, number: u16, event: AttachmentEvent) -> Option<Next> {
+        self.app.bot.as_ref()?.attached.filter(|(_, it)| *it == number && self.cx.is_answered())?;
+        let status = if let AttachmentEvent::Failed(why) = event {
+            self.cx.note(&format!("stream-failed:{why}"));
+            502
+        } else {
+            200
+        };
+        let next = self.leave_bot()? + 1;
+        self.app.ended = Some(AttemptEnd { status, at: self.cx.wall() });
+        self.dial_from(next)
+    }
+
+    /// Detaches the bot, and gives the index of its target.
+    pub(super) fn leave_bot(&mut self) -> Option<u16> {
+        let bot = self.app.bot.take()?;
+        bot.attached
+            .into_iter()
+            .for_each(|(stream, number)| self.cx.relay(RelayChange::Attach(stream, number, None)));
+        Some(bot.target)
+    }
+
+    /// Calls the plan's targets from this one on.
+    pub(super) fn dial_from(&mut self, target: u16) -> Option<Next> {
+        if usize::from(target) >= self.app.admit.plan.targets.len() {
+            return self.receive(IvrEvent::Unconnected);
+        }
+        let ended = self.app.ended.take().unwrap_or(AttemptEnd { status: 503, at: self.cx.wall() });
+        self.park();
+        self.dialer.as_mut()?.propose(self.cx, Attempt::plain(self.cx.attempts(), target, ended));
+        None
+    }
+}

@@ -1,0 +1,138 @@
+//! The step `queue`: the caller waits with music until it is told that its turn has come.
+//!
+//! Its place is in its record. The state orders the callers, and keeps a freed channel for the first of them.
+
+use std::time::Duration;
+
+use env::Sound;
+use machine::{ClusterTime, Instant};
+use trunk::{Queue, Scope, Target};
+
+use super::application::{Next, Runner};
+use crate::base::scope::Waiting;
+use crate::record::QueuePlace;
+
+/// A caller's time in a queue.
+#[derive(Debug)]
+pub(super) struct Wait {
+    /// Absent after a takeover, until the step is entered again.
+    queue: Option<Box<Queue>>,
+    /// An instant, and the time that the caller had waited by then.
+    began: (Instant, Duration),
+    /// No target is called before this.
+    retry_at: Instant,
+    /// When the next announcement is due.
+    announce_at: Option<Instant>,
+    /// Whether the music must be started.
+    pub is_silent: bool,
+}
+
+impl Wait {
+    pub const fn new(now: Instant, waited: Duration) -> Wait {
+        Wait { queue: None, began: (now, waited), retry_at: now, announce_at: None, is_silent: true }
+    }
+
+    fn waited(&self, now: Instant) -> Duration {
+        now.since(self.began.0) + self.began.1
+    }
+
+    fn ends_at(&self) -> Option<Instant> {
+        Some(self.began.0 + self.queue.as_ref()?.max_wait.saturating_sub(self.began.1))
+    }
+
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.ends_at().into_iter().chain(self.announce_at).min()
+    }
+}
+
+impl Runner<'_> {
+    /// Joins a queue, or returns to it because no target has answered.
+    pub(super) fn wait_in(&mut self, queue: Box<Queue>) {
+        let (now, targets) =
+            (self.cx.now(), self.in_flow(false).connected(self.cx.resources(), &queue.connect.targets));
+        let state = &mut self.app.ivr.state;
+        if state.queue.is_none() {
+            self.app.wait = None;
+        }
+        let wait = self.app.wait.get_or_insert_with(|| Box::new(Wait::new(now, Duration::ZERO)));
+        if wait.queue.is_some() {
+            wait.retry_at = now + if self.app.was_limited { LIMITED } else { queue.retry };
+        } else if queue.announce.is_some() {
+            // The announcements keep their rhythm over a takeover.
+            let since = wait.began.1.as_millis() % queue.every.as_millis().max(1);
+            wait.announce_at = Some(now + queue.every.saturating_sub(Duration::from_millis(since as u64)));
+        }
+        wait.queue = Some(queue);
+        let mut scopes: Vec<Scope> = targets.iter().filter_map(scope_of).collect();
+        scopes.extend(scopes.is_empty().then(|| Scope::Trunk(state.owner.clone())));
+        scopes.sort();
+        scopes.dedup();
+        state.queue = Some(Box::new(QueuePlace { scopes, since: ClusterTime(0) }));
+        if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
+            self.record(Waiting::Lazy);
+        }
+        if self.app.wait.as_ref().is_some_and(|it| it.is_silent) {
+            self.play_music();
+        }
+    }
+
+    pub(super) fn play_music(&mut self) {
+        let (tenant, now) = (self.tenant(), self.cx.now());
+        let Some(wait) = &mut self.app.wait else { return };
+        wait.is_silent = false;
+        let music = wait.queue.as_ref().and_then(|it| it.music.clone());
+        let sound =
+            music.map_or(Sound::Ringing, |name| Sound::Music { name, tenant, from: wait.waited(now) });
+        self.play(sound);
+    }
+
+    /// The caller's wait, while it is bridged to the application.
+    fn waiting(&mut self) -> Option<&mut Wait> {
+        let is_waiting = self.app.is_idle() && self.cx.is_answered() && self.app.ivr.answered;
+        self.app.wait.as_deref_mut().filter(|it| is_waiting && it.queue.is_some())
+    }
+
+    /// A channel is free, and no caller before this one waits for it.
+    pub fn turn(&mut self) -> Option<Next> {
+        let now = self.cx.now();
+        let connect = self.waiting().filter(|it| now >= it.retry_at)?.queue.as_ref()?.connect.clone();
+        let targets = self.in_flow(false).connected(self.cx.resources(), &connect.targets);
+        if targets.is_empty() {
+            self.waiting()?.retry_at = now + LIMITED;
+            return None;
+        }
+        self.app.ivr.state.connecting = true;
+        self.record(Waiting::Lazy);
+        self.dial(targets, connect.ring)
+    }
+
+    /// Plays the announcement that is due, or ends a wait that is too long.
+    pub(super) fn tend_queue(&mut self) -> Option<Next> {
+        let (now, is_worn) = (self.cx.now(), self.cx.attempts() >= ATTEMPTS_MAX);
+        let wait = self.waiting()?;
+        let queue = wait.queue.as_ref()?;
+        if is_worn || wait.ends_at().is_some_and(|at| now >= at) {
+            let overflow = queue.overflow.clone();
+            self.cx.note("queue-overflow");
+            let act = self.app.ivr.leave_queue(overflow);
+            self.record(Waiting::Lazy);
+            return self.perform(act);
+        }
+        if wait.announce_at.is_some_and(|at| now >= at) {
+            wait.announce_at = Some(now + queue.every);
+            let name = queue.announce.clone()?;
+            self.play(Sound::Prompt { name, tenant: self.tenant(), from: Duration::ZERO });
+        }
+        None
+    }
+}
+
+/// The limit that stands for a target's channels: its trunk's, or else its gateway's.
+fn scope_of(target: &Target) -> Option<Scope> {
+    target.slots.iter().min_by_key(|it| matches!(it.scope, Scope::Gateway(_))).map(|it| it.scope.clone())
+}
+
+/// The pause after a turn in which no target could be called.
+const LIMITED: Duration = Duration::from_secs(1);
+/// Each attempt stays in the call's record.
+const ATTEMPTS_MAX: u16 = 200;

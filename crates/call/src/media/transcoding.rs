@@ -1,0 +1,366 @@
+//! Transcoding: the codecs that each peer is offered and answered where they share none, and the formats for the relay.
+//!
+//! The far side's SDP is first *translated*: its audio stream gets the codecs that the recipient is to see. It is then rewritten
+//! like any other. Whether a stream is transcoded follows from the current SDP, so it is the same after a takeover.
+
+use bytes::Bytes;
+use env::{Audio, AudioCodec, AudioFormat, DigitMethod, EventFormat};
+use sdp::{Codec, MediaKind, Session};
+use trunk::settings::{Dtmf, Settings, Srtp, Transcode};
+
+use crate::base::identity::Identity;
+use crate::media::Media;
+use crate::media::digits::takes_events;
+use crate::media::security::Said;
+use crate::record::Side;
+use crate::record::sides::Sides;
+
+impl Media {
+    /// Whether the call may be transcoded at all.
+    fn may_transcode(&self, identity: &Identity) -> bool {
+        let forbids = |side| identity.settings(side).is_some_and(|it| it.media.transcode == Transcode::Never);
+        self.is_anchored()
+            && !Side::BOTH.into_iter().any(forbids)
+            && identity.context().bindings.has_numbered_fields()
+    }
+
+    /// The far side's SDP with the audio codecs that `to` is to see; `None` if it needs no others.
+    pub(super) fn translated(
+        &self,
+        identity: &Identity,
+        to: Side,
+        theirs: &Session<'_>,
+        said: Said<'_>,
+    ) -> Option<Bytes> {
+        let (index, audio) = audio_of(theirs)?;
+        let (own, far) = (identity.settings(to), identity.settings(to.other()));
+        let is_usable = |it: &Codec<'_>| is_listed(far, it.name) && AudioCodec::from_name(it.name).is_some();
+        let codecs = match said {
+            Said::Offer => self.offered(identity, to, audio)?,
+            Said::Answer(offer) => answered(own, audio, offer, self.is_recoding || wants_all([own, far]))?,
+        };
+        (audio.codecs().any(|it| is_usable(&it)) && self.may_transcode(identity))
+            .then(|| theirs.with_codecs(index, &codecs).into())
+    }
+
+    /// The codecs of an offer to `to`, if they are not simply those of the far side that both allow.
+    fn offered(&self, identity: &Identity, to: Side, audio: &sdp::Media<'_>) -> Option<Vec<Codec<'static>>> {
+        let (own, far) = (identity.settings(to), identity.settings(to.other()));
+        let is_shared =
+            |it: &Codec<'_>| it.is_primary() && is_listed(own, it.name) && is_listed(far, it.name);
+        let is_first = self.offers().is_some();
+        let (is_retry, adds) = (is_first && self.is_retry(identity), is_first && wants_all([own, far]));
+        let keeps = self.is_recoding && !is_first;
+        if !is_retry && !adds && !keeps && audio.codecs().any(|it| is_shared(&it)) {
+            return None;
+        }
+        let is_offered = |codec: AudioCodec| audio.codecs().any(|it| is_shared(&it) && it.is(codec.name()));
+        let listed = own?.media.codecs.iter().filter_map(|name| AudioCodec::from_name(name));
+        let mut wanted: Vec<AudioCodec> =
+            if own?.media.codecs.is_empty() { AudioCodec::ALL.to_vec() } else { listed.collect() };
+        let before =
+            self.leg(to).and_then(|it| Session::parse(&it.theirs).ok().zip(Session::parse(&it.ours).ok()));
+        let before =
+            before.as_ref().and_then(|(theirs, ours)| Some((audio_of(theirs)?.1, audio_of(ours)?.1)));
+        // A peer keeps the codec that it has, with its payload type (RFC 3264 §8.3.2).
+        if let Some((theirs, ours)) = before.filter(|_| keeps) {
+            let used = in_use(theirs, Some(ours), own)?;
+            return Some(with_events(
+                vec![named(AudioCodec::from_name(used.name)?, used.payload)],
+                own,
+                &[ours, audio],
+            ));
+        }
+        wanted.retain(|it| !is_retry || !is_offered(*it));
+        wanted.sort_by_key(|it| !is_offered(*it));
+        if adds && wanted.first().is_some_and(|it| is_offered(*it)) && !self.has_capacity(identity) {
+            return None;
+        }
+        let mut codecs: Vec<Codec<'static>> = Vec::new();
+        for codec in wanted {
+            let known = audio.codecs().find(|it| it.is(codec.name())).map(|it| it.payload);
+            let payload = known.or(static_payload(codec)).or_else(|| free_payload(&codecs, &[audio], 111))?;
+            codecs.push(named(codec, payload));
+        }
+        (!codecs.is_empty()).then(|| with_events(codecs, own, &[audio]))
+    }
+
+    /// Whether the current target has refused the caller's own codecs. A first refusal of SRTP is about that.
+    fn is_retry(&self, identity: &Identity) -> bool {
+        let offers_keys =
+            self.can_secure(Side::Egress) && self.wish(identity, Side::Egress) == Srtp::Optional;
+        self.refusals > u8::from(offers_keys)
+    }
+
+    /// Whether a callee that has sent 488 gets another INVITE, with the codecs that it was not offered.
+    pub fn retry_transcoded(&mut self, identity: &Identity) -> bool {
+        if self.is_retry(identity) || self.is_recoding {
+            return false;
+        }
+        let (refusals, invited) = (std::mem::replace(&mut self.refusals, 2), self.invited());
+        let offer = Session::parse(&invited)
+            .ok()
+            .and_then(|it| self.translated(identity, Side::Egress, &it, Said::Offer));
+        if offer.is_none() || wants_all(Side::BOTH.map(|side| identity.settings(side))) {
+            self.refusals = refusals;
+        }
+        self.refusals != refusals
+    }
+
+    /// Whether the node has room for a call that needs G.722 or Opus. A call that it has taken over is never refused.
+    fn has_capacity(&self, identity: &Identity) -> bool {
+        self.resumed || self.is_costly || identity.context().bindings.has_codec_capacity()
+    }
+
+    /// Takes the call's part of that budget, if there is room.
+    pub fn take_capacity(&mut self, identity: &Identity) -> bool {
+        self.is_costly = self.has_capacity(identity);
+        self.is_costly
+    }
+
+    /// Whether the attempt's offer has other codecs than the caller's.
+    pub const fn is_recoding(&self) -> bool {
+        self.is_recoding
+    }
+
+    /// Whether an offer to a callee may lead to work on G.722 or Opus.
+    pub(super) fn may_be_costly(&self, identity: &Identity, offer: &[u8]) -> bool {
+        let modes =
+            Side::BOTH.map(|side| identity.settings(side).is_some_and(|it| it.media.dtmf == Dtmf::Inband));
+        let is_costly = |body: &[u8]| {
+            let first = Session::parse(body)
+                .ok()
+                .and_then(|it| audio_of(&it)?.1.codecs().find_map(|it| AudioCodec::from_name(it.name)));
+            first.is_some_and(|it| it.law().is_none())
+        };
+        (self.is_recoding && is_costly(&self.invited()))
+            || ((self.is_recoding || modes == [true, false] || modes == [false, true]) && is_costly(offer))
+    }
+
+    /// From now on the relay is given the formats. Gives whether it was not before.
+    pub const fn describe_audio(&mut self) -> bool {
+        !std::mem::replace(&mut self.describes_audio, true)
+    }
+
+    /// The formats of the stream at `index`, if the relay needs them. `theirs` is that stream in each peer's last SDP.
+    pub(super) fn audio(
+        &self,
+        identity: &Identity,
+        index: usize,
+        theirs: Sides<Option<&sdp::Media<'_>>>,
+    ) -> Option<Box<Audio>> {
+        let theirs = Sides::from_fn(|side| theirs.of(side).filter(|it| is_audio(it)));
+        let settings = Sides::from_fn(|side| identity.settings(side));
+        let has_tones = |side| settings.of(side).is_some_and(|it| it.media.dtmf == Dtmf::Inband);
+        let mixes_digits = has_tones(Side::Ingress) != has_tones(Side::Egress);
+        let is_plain = || {
+            theirs
+                .ingress
+                .zip(theirs.egress)
+                .is_none_or(|(a, b)| is_answer(a, b, settings) || is_answer(b, a, settings))
+        };
+        if !self.describes_audio && !self.is_recoding && !mixes_digits && is_plain() {
+            return None;
+        }
+        let sent = Sides::from_fn(|side| self.leg(side).map(|it| &it.ours).or_else(|| self.last_sent(side)));
+        let sent = Sides::from_fn(|side| sent.of(side).and_then(|it| Session::parse(it).ok()));
+        let ours =
+            Sides::from_fn(|side| sent.of(side).as_ref()?.media().get(index).filter(|it| is_audio(it)));
+        let format = |side| format((*theirs.of(side))?, *ours.of(side), *settings.of(side));
+        let (ingress, egress) = (format(Side::Ingress), format(Side::Egress));
+        let is_foreign = |side: Side, codec: AudioCodec| {
+            let known = ours.of(side).or(*theirs.of(side));
+            !known.is_some_and(|it| it.codecs().any(|it| it.is(codec.name())))
+                || (ours.of(side).is_none() && !is_listed(*settings.of(side), codec.name()))
+        };
+        let is_transcoded = match (&ingress, &egress) {
+            (Some(a), Some(b)) => {
+                let converts_tones = mixes_digits && a.digits != b.digits && b.codec.law().is_none();
+                let is_foreign = is_foreign(Side::Ingress, b.codec)
+                    || (ours.ingress.is_some() && is_foreign(Side::Egress, a.codec));
+                (is_foreign || converts_tones) && self.may_transcode(identity)
+            }
+            // The offer reserves its part of the budget.
+            (Some(_), None) => self.is_costly && theirs.egress.is_none() && self.offers().is_some(),
+            _ => false,
+        };
+        let seed = identity.secret().digest(&[
+            b"audio",
+            &identity.id().0.to_be_bytes(),
+            &identity.context().epoch.0.to_be_bytes(),
+        ]);
+        let is_needed =
+            is_transcoded || (self.describes_audio && (theirs.ingress.is_some() || theirs.egress.is_some()));
+        is_needed.then(|| Box::new(Audio { ingress, egress, is_transcoded, seed: seed as u32 }))
+    }
+}
+
+/// The codecs of an answer to `offer`, if the far side's answer can't stand for it. `is_strict`: its first codec must be shared.
+fn answered(
+    own: Option<&Settings>,
+    answer: &sdp::Media<'_>,
+    offer: &[u8],
+    is_strict: bool,
+) -> Option<Vec<Codec<'static>>> {
+    // Most answers begin with a codec of the offer. That is seen without parsing it.
+    let first = answer.codec()?;
+    if is_listed(own, first.name) && static_name(first).is_some_and(|word| lists_payload(offer, word)) {
+        return None;
+    }
+    let offer = Session::parse(offer).ok()?;
+    let (_, offered) = audio_of(&offer)?;
+    let is_shared =
+        |it: Codec<'_>| is_listed(own, it.name) && offered.codecs().any(|known| known.is(it.name));
+    if answer.codecs().filter(Codec::is_primary).take(if is_strict { 1 } else { usize::MAX }).any(is_shared) {
+        return None;
+    }
+    let chosen = in_use(offered, None, own)?;
+    let events = events_for(offered, chosen.clock_rate).filter(|_| takes_events(own));
+    let codec = named(AudioCodec::from_name(chosen.name)?, chosen.payload);
+    Some([codec].into_iter().chain(events.map(event)).collect())
+}
+
+/// The payload type of a G.711 or G.722 codec as text, if it is the static one.
+fn static_name(codec: Codec<'_>) -> Option<&'static [u8]> {
+    let words: [(u8, &[u8]); 3] = [(0, b"0"), (8, b"8"), (9, b"9")];
+    words.into_iter().find(|(payload, _)| *payload == codec.payload).map(|(_, word)| word)
+}
+
+/// Whether the first audio line of an SDP has this format.
+fn lists_payload(body: &[u8], word: &[u8]) -> bool {
+    let line =
+        body.split(|byte| *byte == b'\n').find(|line| line.starts_with(b"m=audio ")).unwrap_or_default();
+    line.trim_ascii().split(|byte| *byte == b' ').skip(3).any(|it| it == word)
+}
+
+/// Whether `answer` has only codecs of `offer`, and begins with one that both parties allow.
+fn is_answer(answer: &sdp::Media<'_>, offer: &sdp::Media<'_>, settings: Sides<Option<&Settings>>) -> bool {
+    let is_allowed = answer
+        .codec()
+        .is_none_or(|it| is_listed(settings.ingress, it.name) && is_listed(settings.egress, it.name));
+    is_allowed
+        && answer.codecs().filter(Codec::is_primary).all(|it| offer.codecs().any(|known| known.is(it.name)))
+}
+
+/// The first codec of a peer that is in our SDP for it, or else that the relay knows and its party allows.
+fn in_use<'a>(
+    theirs: &sdp::Media<'a>,
+    ours: Option<&sdp::Media<'_>>,
+    settings: Option<&Settings>,
+) -> Option<Codec<'a>> {
+    theirs.codecs().filter(Codec::is_primary).find(|it| match ours {
+        Some(ours) => ours.codecs().any(|known| known.is(it.name)),
+        None => AudioCodec::from_name(it.name).is_some() && is_listed(settings, it.name),
+    })
+}
+
+fn format(
+    theirs: &sdp::Media<'_>,
+    ours: Option<&sdp::Media<'_>>,
+    settings: Option<&Settings>,
+) -> Option<AudioFormat> {
+    let used = in_use(theirs, ours, settings)?;
+    let codec = AudioCodec::from_name(used.name)?;
+    // A peer should send with the payload types of our SDP. Some use their own.
+    let all = || ours.into_iter().chain([theirs]).flat_map(sdp::Media::codecs);
+    let is_agreed = |it: &Codec<'_>| {
+        theirs.codecs().any(|known| known.is(it.name))
+            && ours.map_or(it.is(used.name), |ours| ours.codecs().any(|known| known.is(it.name)))
+    };
+    let has_events = takes_events(settings) && ours.is_none_or(|it| it.events().is_some());
+    let digits = match events_for(theirs, used.clock_rate).filter(|_| has_events) {
+        Some(events) => DigitMethod::Events(events),
+        None if settings.is_some_and(|it| it.media.dtmf == Dtmf::Info) => DigitMethod::Info,
+        None => DigitMethod::Tones,
+    };
+    Some(AudioFormat {
+        codec,
+        payload: used.payload,
+        ptime_ms: theirs.ptime_ms().unwrap_or(20),
+        received: all()
+            .filter(is_agreed)
+            .filter_map(|it| Some((it.payload, AudioCodec::from_name(it.name)?)))
+            .collect(),
+        received_events: all().filter(Codec::is_telephone_event).map(event_format).collect(),
+        digits,
+        is_relaxed: settings.is_some_and(|it| it.media.dtmf_relaxed),
+    })
+}
+
+/// A stream's events at the clock rate of its audio (RFC 4733 §2.1), or else at any.
+pub(crate) fn events_for(media: &sdp::Media<'_>, clock_rate: u32) -> Option<EventFormat> {
+    media
+        .codecs()
+        .filter(Codec::is_telephone_event)
+        .min_by_key(|it| it.clock_rate != clock_rate)
+        .map(event_format)
+}
+
+/// Adds events for each clock rate among the codecs, with the payload types of the `known` streams where those have them.
+fn with_events(
+    mut codecs: Vec<Codec<'static>>,
+    to: Option<&Settings>,
+    known: &[&sdp::Media<'_>],
+) -> Vec<Codec<'static>> {
+    for (clock_rate, usual) in [(8_000, 101), (48_000, 110)] {
+        if takes_events(to) && codecs.iter().any(|it| it.clock_rate == clock_rate) {
+            let is_free = |it: &EventFormat| {
+                it.clock_rate == clock_rate && codecs.iter().all(|used| used.payload != it.payload)
+            };
+            let before =
+                known.iter().find_map(|it| events_for(it, clock_rate).filter(is_free)).map(|it| it.payload);
+            let payload = before.or_else(|| free_payload(&codecs, known, usual));
+            codecs.extend(payload.map(|payload| event(EventFormat { payload, clock_rate })));
+        }
+    }
+    codecs
+}
+
+fn free_payload(codecs: &[Codec<'_>], known: &[&sdp::Media<'_>], usual: u8) -> Option<u8> {
+    let used = || codecs.iter().map(|it| it.payload).chain(known.iter().flat_map(|it| it.payloads()));
+    [usual].into_iter().chain(96..=127).find(|payload| used().all(|it| it != *payload))
+}
+
+/// RFC 3551 §6.
+const fn static_payload(codec: AudioCodec) -> Option<u8> {
+    match codec {
+        AudioCodec::Pcmu => Some(0),
+        AudioCodec::Pcma => Some(8),
+        AudioCodec::G722 => Some(9),
+        AudioCodec::Opus => None,
+    }
+}
+
+const fn named(codec: AudioCodec, payload: u8) -> Codec<'static> {
+    Codec { payload, name: codec.name(), clock_rate: codec.clock_rate() }
+}
+
+const fn event(format: EventFormat) -> Codec<'static> {
+    Codec { payload: format.payload, name: "telephone-event", clock_rate: format.clock_rate }
+}
+
+const fn event_format(codec: Codec<'_>) -> EventFormat {
+    EventFormat { payload: codec.payload, clock_rate: codec.clock_rate }
+}
+
+fn wants_all(settings: [Option<&Settings>; 2]) -> bool {
+    settings.into_iter().flatten().any(|it| it.media.transcode == Transcode::Always)
+}
+
+/// Whether a party allows a codec.
+pub(crate) fn is_listed(settings: Option<&Settings>, name: &str) -> bool {
+    let is_it = |it: &String| {
+        it.eq_ignore_ascii_case(name)
+            || (it.eq_ignore_ascii_case("G729A") && name.eq_ignore_ascii_case("G729"))
+    };
+    settings.is_none_or(|it| it.media.codecs.is_empty() || it.media.codecs.iter().any(is_it))
+}
+
+fn is_audio(media: &sdp::Media<'_>) -> bool {
+    media.is_active() && media.kind() == MediaKind::Audio && media.transport().is_rtp()
+}
+
+/// The first audio stream of an SDP, with its index.
+pub(crate) fn audio_of<'s, 'a>(session: &'s Session<'a>) -> Option<(usize, &'s sdp::Media<'a>)> {
+    session.media().iter().enumerate().find(|(_, it)| is_audio(it))
+}

@@ -1,0 +1,174 @@
+//! The committed state of a call's recordings, listeners and API orders.
+
+use bytes::Bytes;
+use dialog::DialogState;
+use machine::{ClusterTime, WallTime};
+use serde::{Deserialize, Serialize};
+use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use trunk::{Name, RecorderUri, Scope, ServiceUrl};
+
+use crate::record::{Flow, Side};
+
+/// All that a successor needs to continue the services of a call. Their times count from `began`.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub struct ServiceRecord {
+    /// The time of the first commit.
+    #[serde(index = 1)]
+    pub(crate) began: ClusterTime,
+    /// The same by the wall clock.
+    #[serde(index = 2)]
+    pub(crate) began_at: WallTime,
+    /// The last number that an attachment was given.
+    #[serde(index = 3)]
+    pub(crate) numbered: u16,
+    /// The parties whose `[recording]` has been applied, each with its tenant.
+    #[serde(index = 4, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) parties: Vec<(Name, Option<Name>)>,
+    #[serde(index = 5, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) files: Vec<RecordedFile>,
+    #[serde(index = 6, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) recorders: Vec<RecorderLeg>,
+    #[serde(index = 7, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) listeners: Vec<Listener>,
+    /// Whether recorders, files and listeners get no audio.
+    #[serde(index = 8)]
+    pub is_paused: bool,
+    /// The last orders, the oldest first.
+    #[serde(index = 9, skip_serializing_if = "Vec::is_empty")]
+    pub orders: Vec<DoneOrder>,
+    /// Events for the CDR.
+    #[serde(index = 10, skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<String>,
+    #[serde(index = 11, skip_serializing_if = "Option::is_none")]
+    pub(crate) playing: Option<Playing>,
+}
+
+impl ServiceRecord {
+    /// Whether a file or a recorder gets the call.
+    pub fn is_recording(&self) -> bool {
+        !self.files.is_empty() || !self.recorders.is_empty()
+    }
+}
+
+/// A recording in the storage.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub(crate) struct RecordedFile {
+    #[serde(index = 1)]
+    pub number: u16,
+    #[serde(index = 2)]
+    pub name: String,
+    #[serde(index = 3)]
+    pub began_ms: u64,
+    #[serde(index = 4)]
+    pub is_required: bool,
+}
+
+/// The dialog with one SIPREC recorder.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub(crate) struct RecorderLeg {
+    /// From which its Call-ID, tag and SRTP keys follow.
+    #[serde(index = 1)]
+    pub number: u16,
+    /// The party whose recorder it is.
+    #[serde(index = 2)]
+    pub party: Name,
+    #[serde(index = 3)]
+    pub uri: RecorderUri,
+    /// The recorders that follow if it fails.
+    #[serde(index = 4, skip_serializing_if = "Vec::is_empty")]
+    pub fallbacks: Vec<RecorderUri>,
+    #[serde(index = 5)]
+    pub is_required: bool,
+    #[serde(index = 6)]
+    pub wants_srtp: bool,
+    /// The CSeq of our last request, committed before that is sent.
+    #[serde(index = 7)]
+    pub cseq: u32,
+    /// The version of our last SDP.
+    #[serde(index = 8)]
+    pub version: u32,
+    /// Absent until the recorder has answered.
+    #[serde(index = 9, skip_serializing_if = "Option::is_none")]
+    pub session: Option<Box<RecorderSession>>,
+}
+
+/// What has been agreed with a recorder.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub(crate) struct RecorderSession {
+    #[serde(index = 1)]
+    pub dialog: DialogState,
+    #[serde(index = 2)]
+    pub flow: Flow,
+    /// Its last SDP.
+    #[serde(index = 3)]
+    pub theirs: Bytes,
+    /// The digest of the SDP and the metadata that it has accepted.
+    #[serde(index = 4)]
+    pub told: u64,
+}
+
+/// A listen-only WebSocket stream.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub(crate) struct Listener {
+    #[serde(index = 1)]
+    pub number: u16,
+    #[serde(index = 2)]
+    pub url: ServiceUrl,
+    #[serde(index = 3)]
+    pub tracks: [bool; 2],
+    /// The tenant that has attached it.
+    #[serde(index = 4, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<Name>,
+}
+
+/// A prompt that the API plays.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub(crate) struct Playing {
+    #[serde(index = 1)]
+    pub number: u16,
+    #[serde(index = 2)]
+    pub to: Side,
+    #[serde(index = 3)]
+    pub name: String,
+    #[serde(index = 4, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<Name>,
+    #[serde(index = 5)]
+    pub began_ms: u64,
+}
+
+/// An order of the API that the call has decided.
+#[derive(Clone, Debug, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
+pub struct DoneOrder {
+    /// As in [`crate::Control`].
+    #[serde(index = 1)]
+    pub id: u64,
+    /// Its position among the call's orders, from 1.
+    #[serde(index = 2)]
+    pub number: u32,
+    /// The word for its action.
+    #[serde(index = 3)]
+    pub action: String,
+    /// The reason why it was not carried out.
+    #[serde(index = 4, skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
+}
+
+/// A caller's place in a queue.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueuePlace {
+    /// The limits in which it waits for a channel.
+    pub scopes: Vec<Scope>,
+    /// When it joined the queue. The commit sets this; it orders the callers.
+    pub since: ClusterTime,
+}
+
+/// The name of a call's recording in the storage.
+pub fn recording_name(
+    started_at: WallTime,
+    tenant: Option<&str>,
+    call: crate::record::id::CallId,
+    extension: &str,
+) -> String {
+    let time = started_at.to_rfc3339();
+    format!("{}/{}/{call}.{extension}", time.get(..10).unwrap_or_default(), tenant.unwrap_or("_provider"))
+}

@@ -1,0 +1,83 @@
+//! A complete snapshot of the recording metadata (RFC 7865): the session, its two participants and their streams.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use sdp::{Direction, Session};
+
+use super::offer::Offer;
+use crate::base::identity::Identity;
+use crate::dialogs::leg::Role;
+use crate::record::Side;
+
+pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>) -> String {
+    let (session, began) = (id(identity, "session"), offer.record.began_at.to_rfc3339());
+    let participants = Side::BOTH.map(|side| participant(identity, offer, side));
+    let streams = ["stream 1", "stream 2"].map(|name| id(identity, name));
+    let mut xml = format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\r\n<recording xmlns=\"urn:ietf:params:xml:ns:recording:1\">\
+         <datamode>complete</datamode><session session_id=\"{session}\"><start-time>{began}</start-time></session>"
+    );
+    for (id, aor) in &participants {
+        xml +=
+            &format!("<participant participant_id=\"{id}\"><nameID aor=\"{}\"/></participant>", escaped(aor));
+    }
+    for (label, stream) in (1..).zip(&streams) {
+        xml += &format!(
+            "<stream stream_id=\"{stream}\" session_id=\"{session}\"><label>{label}</label></stream>"
+        );
+    }
+    xml += &format!(
+        "<sessionrecordingassoc session_id=\"{session}\"><associate-time>{began}</associate-time></sessionrecordingassoc>"
+    );
+    for (id, _) in &participants {
+        xml += &format!("<participantsessionassoc participant_id=\"{id}\" session_id=\"{session}\"/>");
+    }
+    let [first, second] = &streams;
+    for (((id, _), side), (own, other)) in
+        participants.iter().zip(Side::BOTH).zip([(first, second), (second, first)])
+    {
+        // On hold a participant stops sending or receiving (RFC 8068 §3.2.2).
+        let way = direction(offer, side);
+        xml += &format!("<participantstreamassoc participant_id=\"{id}\">");
+        xml.extend(way.sends().then(|| format!("<send>{own}</send>")));
+        xml.extend(way.receives().then(|| format!("<recv>{other}</recv>")));
+        xml += "</participantstreamassoc>";
+    }
+    xml + "</recording>"
+}
+
+/// The id and the address of record of a side's participant. A transfer brings a new one, and so does the end of a flow.
+fn participant(identity: &Identity, offer: &Offer<'_>, side: Side) -> (String, String) {
+    let leg = offer.dialogs.legs().with_role(Role::of(side));
+    let added = identity.added(side).map_or(0, |it| it.number);
+    let remote = leg.filter(|_| added > 0 || side == Side::Egress).and_then(|it| {
+        let address = sip::NameAddr::parse(it.dialog().state().remote.as_bytes())?;
+        Some(crate::wire::user::named(&address).into_owned())
+    });
+    let is_hidden = side == Side::Ingress && added == 0 && identity.is_withheld();
+    let user = remote.unwrap_or_else(|| identity.number(side).to_owned());
+    let aor = match user.is_empty() || is_hidden {
+        true => "sip:anonymous@anonymous.invalid".to_owned(),
+        false => format!("sip:{}@{}", trunk::escaped(&user), identity.context().domain),
+    };
+    (id(identity, &format!("{side:?} {added} {}", leg.is_some())), aor)
+}
+
+fn direction(offer: &Offer<'_>, side: Side) -> Direction {
+    let of = |body: &[u8]| {
+        Session::parse(body).ok().and_then(|it| Some(it.audio()?.direction())).unwrap_or(Direction::SendRecv)
+    };
+    let Some(leg) = offer.media.leg(side) else { return Direction::SendRecv };
+    let (theirs, ours) = (of(&leg.theirs), of(&leg.ours));
+    Direction::new(theirs.sends() && ours.receives(), theirs.receives() && ours.sends())
+}
+
+/// A UUID of version 4 in base64 (RFC 7865 §6.9), the same at every owner of the call.
+fn id(identity: &Identity, name: &str) -> String {
+    let digest = identity.secret().digest(&[b"metadata", &identity.id().0.to_be_bytes(), name.as_bytes()]);
+    BASE64.encode((digest & !(0xF << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62).to_be_bytes())
+}
+
+fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}

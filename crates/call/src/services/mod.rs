@@ -1,0 +1,371 @@
+//! What is attached to an answered call: SIPREC recorders, recording files, listeners, and the orders of the API.
+//!
+//! All of it is in one record. A change is committed before a recorder is sent anything that depends on it, so a successor
+//! continues the same dialogs and files.
+
+mod metadata;
+mod offer;
+mod orders;
+mod recorder;
+mod recorder_requests;
+
+use std::time::Duration;
+
+use env::{Attachment, AttachmentEvent, FileRecording, Sound};
+use machine::{ClusterTime, Instant};
+use sip::OwnedMessage;
+use trunk::settings::{Recording, RecordingFormat, SiprecMode};
+use trunk::{Hop, Name, Party, RecorderUri, Word as _};
+
+use crate::base::hangup::Hangup;
+use crate::base::io::RelayChange;
+use crate::base::scope::{Scope, Waiting};
+use crate::dialogs::Dialogs;
+use crate::media::{Media, playback};
+use crate::record::services::{Listener, RecordedFile, RecorderLeg, ServiceRecord, recording_name};
+use crate::record::{Change, Facts, Flow, Side};
+use crate::wire::bot::StreamFacts;
+use crate::wire::context::settings;
+use offer::Offer;
+use recorder::Recorder;
+
+/// The services of a call. A call that has none has no such state.
+#[derive(Debug)]
+pub(crate) struct Services {
+    /// As last proposed.
+    record: ServiceRecord,
+    /// An instant, and the time that had passed by then since the services began.
+    clock: (Instant, Duration),
+    /// The index of the audio stream.
+    stream: u8,
+    /// With those that have failed, until their dialogs have ended.
+    recorders: Vec<Recorder>,
+    /// Digits that wait for the commit of their order.
+    digits: Vec<(Side, String)>,
+    is_changed: bool,
+    /// The reason to end the call.
+    lost: Option<&'static str>,
+}
+
+impl Services {
+    pub fn new(cx: &Scope, media: &Media) -> Box<Services> {
+        let (numbered, parties, files, recorders, listeners, is_paused, orders, events, playing) =
+            Default::default();
+        let (began, began_at) = (ClusterTime(0), cx.wall());
+        let record = ServiceRecord {
+            began,
+            began_at,
+            numbered,
+            parties,
+            files,
+            recorders,
+            listeners,
+            is_paused,
+            orders,
+            events,
+            playing,
+        };
+        Services::of(cx, media, record, Duration::ZERO)
+    }
+
+    pub fn restore(cx: &Scope, media: &Media, record: &ServiceRecord, time: ClusterTime) -> Box<Services> {
+        Services::of(cx, media, record.clone(), time.since(record.began))
+    }
+
+    fn of(cx: &Scope, media: &Media, record: ServiceRecord, passed: Duration) -> Box<Services> {
+        let recorders = record.recorders.iter().map(|leg| Recorder::new(cx, leg.clone())).collect();
+        let (stream, clock) = (playback::stream(media).unwrap_or(0), (cx.now(), passed));
+        Box::new(Services {
+            record,
+            clock,
+            stream,
+            recorders,
+            digits: Vec::new(),
+            is_changed: false,
+            lost: None,
+        })
+    }
+
+    /// The next deadline. There is none while a commit is awaited.
+    pub fn poll_timeout(&self, cx: &Scope) -> Option<Instant> {
+        self.recorders.iter().filter_map(Recorder::poll_timeout).min().filter(|_| !is_committing(cx))
+    }
+
+    /// Whether a recorder's dialog has not ended yet.
+    pub fn is_busy(&self) -> bool {
+        !self.recorders.is_empty()
+    }
+
+    /// The host of a recorder's name has been looked up.
+    pub fn located(&mut self, name: &str, hops: &[Hop]) {
+        self.recorders.iter_mut().for_each(|it| it.located(name, hops));
+    }
+
+    pub fn unreachable(&mut self, now: Instant, flow: Flow) {
+        self.recorders.iter_mut().for_each(|it| it.unreachable(now, flow));
+    }
+
+    fn passed(&self, now: Instant) -> Duration {
+        now.since(self.clock.0) + self.clock.1
+    }
+
+    fn next_number(&mut self) -> u16 {
+        self.is_changed = true;
+        self.record.numbered = (self.record.numbered + 1) & 0x7FFF;
+        self.record.numbered
+    }
+
+    /// Adds an event to the CDR, once.
+    fn note(&mut self, event: String) {
+        if !self.record.events.contains(&event) && self.record.events.len() < EVENTS_MAX {
+            self.record.events.push(event);
+            self.is_changed = true;
+        }
+    }
+}
+
+fn is_committing(cx: &Scope) -> bool {
+    cx.waiting().any(|waiting| matches!(waiting, Waiting::Services))
+}
+
+/// Whether a party's settings ask for a recording.
+pub(crate) fn records(cx: &Scope, party: &Party) -> bool {
+    settings(cx.resources(), party).is_some_and(|it| it.recording.is_on())
+        && cx.context().bindings.has_numbered_fields()
+}
+
+/// The services with the parts of the call that they use.
+pub(crate) struct Serving<'a> {
+    pub state: &'a mut Services,
+    pub cx: &'a mut Scope,
+    pub media: &'a mut Media,
+    pub dialogs: &'a mut Dialogs,
+}
+
+impl Serving<'_> {
+    /// Starts what a party's settings ask for, unless that has been done.
+    pub fn start(&mut self, party: &Party) {
+        let resources = self.cx.context().resources.clone();
+        let is_known = self.state.record.parties.iter().any(|(name, _)| name == party.name());
+        let Some(settings) = settings(&resources, party).filter(|_| !is_known) else { return };
+        let tenant = match party {
+            Party::Trunk { name, .. } => resources.trunks.get(name).and_then(|it| it.tenant.clone()),
+            Party::Gateway { name } => resources.gateways.get(name).and_then(|it| it.tenant.clone()),
+        };
+        let Recording { siprec, siprec_mode, siprec_srtp, file, required } = &settings.recording;
+        let is_required = *required && !self.cx.is_emergency();
+        self.state.record.parties.push((party.name().clone(), tenant.clone()));
+        if !self.media.holds_ports() {
+            self.state.lost = is_required.then_some("recording.required: the call's media is direct");
+            return self.state.note("recording-failed:direct-media".to_owned());
+        }
+        self.prepare();
+        if *file != RecordingFormat::Off {
+            self.record_to_file(*file, tenant.as_ref(), is_required);
+        }
+        for uris in siprec.chunks(if *siprec_mode == SiprecMode::All { 1 } else { usize::MAX }) {
+            self.add_recorder(party.name(), uris, (is_required, *siprec_srtp));
+        }
+    }
+
+    /// Gives the relay what it needs for attachments.
+    fn prepare(&mut self) {
+        if self.media.describe_audio() {
+            self.dialogs.relay_answered(self.cx, self.media);
+        }
+    }
+
+    fn record_to_file(&mut self, format: RecordingFormat, tenant: Option<&Name>, is_required: bool) {
+        let name = |extension| {
+            recording_name(self.cx.started_on(), tenant.map(Name::as_str), self.cx.id(), extension)
+        };
+        let (stem, name) = (name(""), name(format.word()));
+        if let Some(known) = self.state.record.files.iter_mut().find(|it| it.name.starts_with(&stem)) {
+            known.is_required |= is_required;
+            return;
+        }
+        let (number, began_ms) = (self.state.next_number(), millis(self.state.passed(self.cx.now())));
+        let file = RecordedFile { number, name, began_ms, is_required };
+        self.attach_file(&file);
+        self.state.record.files.push(file);
+        self.state.note("recorded".to_owned());
+    }
+
+    fn attach_file(&mut self, file: &RecordedFile) {
+        let offset =
+            Duration::from_millis(millis(self.state.passed(self.cx.now())).saturating_sub(file.began_ms));
+        self.attach(file.number, Some(Attachment::File(FileRecording { name: file.name.clone(), offset })));
+    }
+
+    fn attach_listener(&mut self, listener: &Listener) {
+        let from = Some(self.cx.number(Side::Ingress)).filter(|it| !it.is_empty() && !self.cx.is_withheld());
+        let numbers = [from.unwrap_or(Facts::WITHHELD), self.cx.number(Side::Egress)];
+        let facts = StreamFacts { call: self.cx.id(), tenant: listener.tenant.as_ref(), numbers };
+        let stream = facts.stream(self.cx.context(), listener.number, &listener.url, Some(listener.tracks));
+        self.attach(listener.number, Some(Attachment::Stream(stream)));
+    }
+
+    fn attach(&mut self, number: u16, attachment: Option<Attachment>) {
+        self.cx.relay(RelayChange::Attach(self.state.stream, number, attachment.map(Box::new)));
+    }
+
+    /// Adds the first of these recorders, with the others as its fallbacks.
+    fn add_recorder(&mut self, party: &Name, uris: &[RecorderUri], (is_required, wants_srtp): (bool, bool)) {
+        let Some((uri, fallbacks)) = uris.split_first() else { return };
+        let (number, party, uri, fallbacks) =
+            (self.state.next_number(), party.clone(), uri.clone(), fallbacks.to_vec());
+        let leg = RecorderLeg {
+            number,
+            party,
+            uri,
+            fallbacks,
+            is_required,
+            wants_srtp,
+            cseq: 1,
+            version: 1,
+            session: None,
+        };
+        self.state.recorders.push(Recorder::new(self.cx, leg));
+    }
+
+    /// Attaches everything again at a new owner. The pause comes first.
+    pub fn resume(&mut self) {
+        if !self.media.holds_ports() {
+            return;
+        }
+        let record = self.state.record.clone();
+        if record.is_paused {
+            self.cx.relay(RelayChange::Pause(self.state.stream, true));
+        }
+        if record.is_recording() || !record.listeners.is_empty() || record.playing.is_some() {
+            self.prepare();
+        }
+        record.files.iter().for_each(|file| self.attach_file(file));
+        record.listeners.iter().for_each(|listener| self.attach_listener(listener));
+        self.play();
+    }
+
+    /// Plays the prompt of the record, from where it is by now.
+    fn play(&mut self) -> Option<()> {
+        let playing = self.state.record.playing.clone()?;
+        let from =
+            Duration::from_millis(millis(self.state.passed(self.cx.now())).saturating_sub(playing.began_ms));
+        let sound =
+            Sound::Prompt { name: playing.name, tenant: playing.tenant.map(|it| it.to_string()), from };
+        let number = PLAYBACKS + u32::from(playing.number);
+        let (stream, speech) = playback::to(self.cx, self.media, playing.to, (number, sound), b"order")?;
+        self.cx.relay(RelayChange::Speak(stream, Some(Box::new(speech))));
+        Some(())
+    }
+
+    /// A playback has finished.
+    pub fn played(&mut self, number: u32, was_found: bool) {
+        if self.state.record.playing.take_if(|it| PLAYBACKS + u32::from(it.number) == number).is_some() {
+            self.cx.relay(RelayChange::Speak(self.state.stream, None));
+            self.state.is_changed = true;
+            if !was_found {
+                self.cx.note("prompt-missing");
+            }
+        }
+    }
+
+    /// Takes the news of a file or a listener.
+    pub fn attachment_event(&mut self, number: u16, event: AttachmentEvent) {
+        let file = self.state.record.files.iter().find(|it| it.number == number).map(|it| it.is_required);
+        match (file, event) {
+            (Some(_), AttachmentEvent::Gap(from, to)) => {
+                self.state.note(format!(
+                    "recording-gap:{}.{:03}-{}.{:03}",
+                    from / 1_000,
+                    from % 1_000,
+                    to / 1_000,
+                    to % 1_000
+                ));
+            }
+            (Some(is_required), AttachmentEvent::Failed(why)) => {
+                self.state.note(format!("recording-failed:{why}"));
+                self.state.lost =
+                    self.state.lost.or(is_required.then_some("recording.required: the file can't be stored"));
+            }
+            (_, event) => {
+                let Some(at) = self.state.record.listeners.iter().position(|it| it.number == number) else {
+                    return;
+                };
+                self.state.record.listeners.remove(at);
+                self.attach(number, None);
+                self.state.is_changed = true;
+                if let AttachmentEvent::Failed(why) = event {
+                    self.state.note(format!("stream-failed:{why}"));
+                }
+            }
+        }
+    }
+
+    /// Takes a message of a recorder, and gives any other back.
+    pub fn receive(&mut self, message: OwnedMessage, flow: Flow) -> Option<OwnedMessage> {
+        let view = message.view();
+        let Some(recorder) = self.state.recorders.iter_mut().find(|it| it.owns(self.cx, &view)) else {
+            return Some(message);
+        };
+        let offer = Offer {
+            media: self.media,
+            dialogs: self.dialogs,
+            record: &self.state.record,
+            stream: self.state.stream,
+        };
+        match view.is_request() {
+            true => recorder.serve(self.cx, &offer, &message, flow),
+            false => recorder.receive(self.cx, &view, flow, is_committing(self.cx)),
+        }
+        None
+    }
+
+    /// Does whatever is due, and commits what has changed. Gives a reason to end the call, if there is one.
+    pub fn tend(&mut self) -> Option<Hangup> {
+        if !is_committing(self.cx) || self.cx.has_ended() {
+            self.send_digits();
+            self.tend_recorders();
+        }
+        let legs: Vec<RecorderLeg> = self.state.recorders.iter().filter_map(Recorder::leg).cloned().collect();
+        if (std::mem::take(&mut self.state.is_changed) || legs != self.state.record.recorders)
+            && self.cx.is_active()
+        {
+            self.state.record.recorders = legs;
+            self.cx.propose(Change::Services(Box::new(self.state.record.clone())), Waiting::Services);
+        }
+        self.state.lost.take().filter(|_| self.cx.is_active()).map(Hangup::ours)
+    }
+
+    fn tend_recorders(&mut self) {
+        let Services { record, recorders, stream, .. } = &mut *self.state;
+        let offer = Offer { media: self.media, dialogs: self.dialogs, record, stream: *stream };
+        let mut failed = Vec::new();
+        for recorder in recorders.iter_mut() {
+            // A leg that differs from the record has a change that is still to be committed.
+            if self.cx.has_ended() || recorder.leg().is_none_or(|leg| record.recorders.contains(leg)) {
+                failed.extend(recorder.tend(self.cx, &offer));
+            }
+        }
+        recorders.retain(|it| !it.is_over());
+        if recorders.iter().any(Recorder::is_answered) {
+            self.state.note("siprec".to_owned());
+        }
+        for (leg, why) in failed {
+            self.state.note(format!("siprec-failed:{why}"));
+            self.add_recorder(&leg.party, &leg.fallbacks, (leg.is_required, leg.wants_srtp));
+            if leg.is_required
+                && !self.state.recorders.iter().filter_map(Recorder::leg).any(|it| it.party == leg.party)
+            {
+                self.state.lost = Some("recording.required: no recorder takes the call");
+            }
+        }
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Above the numbers of a flow's playbacks.
+const PLAYBACKS: u32 = 0x8000_0000;
+const EVENTS_MAX: usize = 64;

@@ -1,0 +1,144 @@
+//! The SDP and the body that a recorder is sent, and the relay's tracks from its answer (RFC 7866 §7.1, §9).
+
+use env::{ForkTrack, RelayRemote, SrtpKey, SrtpSuite};
+use sdp::{Crypto, Session};
+
+use super::metadata;
+use crate::base::identity::Identity;
+use crate::dialogs::Dialogs;
+use crate::media::Media;
+use crate::media::playback::law_of;
+use crate::media::security::our_key;
+use crate::media::transcoding::audio_of;
+use crate::record::services::{RecorderLeg, ServiceRecord};
+use crate::record::{Flow, Side};
+
+/// The state of a call that its recorders are told.
+pub(super) struct Offer<'a> {
+    pub media: &'a Media,
+    pub dialogs: &'a Dialogs,
+    pub record: &'a ServiceRecord,
+    pub stream: u8,
+}
+
+impl Offer<'_> {
+    /// The multipart body of an INVITE.
+    pub fn body(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> Vec<u8> {
+        let (sdp, xml) = (self.sdp(identity, leg, flow, leg.version), metadata::snapshot(identity, self));
+        format!(
+            "--{BOUNDARY}\r\nContent-Type: application/sdp\r\n\r\n{sdp}\r\n--{BOUNDARY}\r\n\
+             Content-Type: application/rs-metadata+xml\r\nContent-Disposition: recording-session\r\n\r\n{xml}\r\n--{BOUNDARY}--\r\n"
+        )
+        .into_bytes()
+    }
+
+    /// Changes whenever the recorder needs a new INVITE.
+    pub fn digest(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> u64 {
+        let (sdp, xml) = (self.sdp(identity, leg, flow, 0), metadata::snapshot(identity, self));
+        identity.secret().digest(&[
+            sdp.as_bytes(),
+            xml.as_bytes(),
+            &identity.contact_value(Side::Egress, &flow, false),
+        ]) as u64
+    }
+
+    /// One stream for each track, with the labels 1 and 2.
+    pub fn sdp(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow, version: u32) -> String {
+        let places = Side::BOTH.map(|side| self.media.fork_port(identity, (side, self.stream), flow));
+        let address =
+            |at: std::net::SocketAddr| format!("IN {} {}", if at.is_ipv4() { "IP4" } else { "IP6" }, at.ip());
+        let [(_, first), _] = places;
+        // The origin stays when the call moves (RFC 3264 §8).
+        let id = identity.id().0 & 0x7FFF_FFFF_FFFF;
+        let mut sdp =
+            format!("v=0\r\no=- {id} {version} IN IP4 0.0.0.0\r\ns=-\r\nc={}\r\nt=0 0\r\n", address(first));
+        let codecs = self.codecs();
+        let payloads: String = codecs.iter().map(|(payload, _)| format!(" {payload}")).collect();
+        let maps: String =
+            codecs.iter().map(|(payload, name)| format!("a=rtpmap:{payload} {name}/8000\r\n")).collect();
+        let direction = if self.record.is_paused { "inactive" } else { "sendonly" };
+        for ((_, at), (label, track)) in places.into_iter().zip((1..).zip(Side::BOTH)) {
+            let key = key(identity, leg, flow, track);
+            sdp += &format!(
+                "m=audio {} {}{payloads}\r\n",
+                at.port(),
+                if key.is_some() { "RTP/SAVP" } else { "RTP/AVP" }
+            );
+            sdp.extend((at.ip() != first.ip()).then(|| format!("c={}\r\n", address(at))));
+            sdp += &format!("{maps}a={direction}\r\na=label:{label}\r\n");
+            let mut line = Vec::new();
+            key.into_iter().for_each(|key| Crypto { tag: 1, key }.write(&mut line));
+            sdp += &String::from_utf8_lossy(&line);
+        }
+        sdp
+    }
+
+    /// The caller's codec first, if it is G.711 or is passed unchanged, then the two laws.
+    fn codecs(&self) -> Vec<(u8, String)> {
+        let leg = self.media.leg(Side::Ingress);
+        let sessions = leg.and_then(|it| Session::parse(&it.ours).ok().zip(Session::parse(&it.theirs).ok()));
+        let used = sessions.as_ref().and_then(|(ours, theirs)| {
+            let (ours, theirs) = (audio_of(ours)?.1, audio_of(theirs)?.1);
+            ours.codecs().find(|it| it.is_primary() && theirs.codecs().any(|known| known.is(it.name)))
+        });
+        let used = used.filter(|it| it.payload < 96 && it.clock_rate == 8_000 && !it.is("G722"));
+        let mut codecs: Vec<_> =
+            used.map(|it| (it.payload, it.name.to_ascii_uppercase())).into_iter().collect();
+        codecs.extend(
+            [(8, "PCMA"), (0, "PCMU")]
+                .into_iter()
+                .filter(|(it, _)| used.is_none_or(|used| used.payload != *it))
+                .map(|(it, name)| (it, name.to_owned())),
+        );
+        codecs
+    }
+
+    /// The tracks that a recorder's SDP accepts. `None`: it takes neither stream, or wants one where it may not go.
+    pub fn tracks(
+        &self,
+        identity: &Identity,
+        leg: &RecorderLeg,
+        flow: Flow,
+        theirs: &[u8],
+    ) -> Option<[Option<ForkTrack>; 2]> {
+        let (session, codecs) = (Session::parse(theirs).ok()?, self.codecs());
+        let passed = codecs.first().filter(|(_, name)| law_of(name).is_none()).map(|(payload, _)| *payload);
+        let mut tracks = [None; 2];
+        for ((track, side), media) in tracks.iter_mut().zip(Side::BOTH).zip(session.media()) {
+            let Some(endpoint) = media.endpoint().or(media.named_endpoint(flow.remote.ip())) else {
+                continue;
+            };
+            let key = key(identity, leg, flow, side);
+            let is_reachable = |ip| !leg.uri.is_restricted || identity.context().bindings.may_reach(ip);
+            if (key.is_some() && !media.is_sdes())
+                || !is_reachable(endpoint.rtp.ip())
+                || !is_reachable(endpoint.rtcp.ip())
+            {
+                return None;
+            }
+            *track = media.direction().receives().then(|| ForkTrack {
+                from: self.media.fork_port(identity, (side, self.stream), flow).0.into(),
+                remote: RelayRemote { rtp: endpoint.rtp, rtcp: endpoint.rtcp },
+                law: media.codecs().find_map(|it| law_of(it.name)),
+                passed: passed.filter(|it| media.payloads().any(|known| known == *it)),
+                key,
+            });
+        }
+        let is_usable = |it: &sdp::Media<'_>| {
+            it.is_active() && it.payloads().any(|it| codecs.iter().any(|(ours, _)| *ours == it))
+        };
+        session.media().iter().any(is_usable).then_some(tracks)
+    }
+}
+
+/// Our key for a track, which is none of the call's own (RFC 7866 §12.2). Keys travel under TLS only.
+fn key(identity: &Identity, leg: &RecorderLeg, flow: Flow, track: Side) -> Option<SrtpKey> {
+    // No call has so many streams.
+    let stream = 0x1_0000 + usize::from(leg.number);
+    let derive = || {
+        our_key(identity.context(), (identity.id(), identity.seed()), (track, 0, stream), SrtpSuite::AesCm80)
+    };
+    (leg.wants_srtp && flow.is_confidential()).then(derive)
+}
+
+pub(super) const BOUNDARY: &str = "recording-session-part";

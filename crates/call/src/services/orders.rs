@@ -1,0 +1,120 @@
+//! Carries out the orders of the API that concern a call's audio, and notes every order in the record.
+
+use trunk::Name;
+use trunk::settings::Dtmf;
+
+use super::{Serving, millis};
+use crate::base::io::RelayChange;
+use crate::base::order::{Action, Control};
+use crate::media::playback;
+use crate::record::Side;
+use crate::record::services::{DoneOrder, Listener, Playing};
+
+impl Serving<'_> {
+    /// Whether an order has been decided.
+    pub fn knows(&self, order: &Control) -> bool {
+        self.state.record.orders.iter().any(|it| it.id == order.id)
+    }
+
+    /// Notes the decision about an order.
+    pub fn decide(&mut self, order: &Control, result: Result<(), String>) {
+        let orders = &mut self.state.record.orders;
+        let number = orders.last().map_or(1, |it| it.number + 1);
+        orders.drain(..orders.len().saturating_sub(ORDERS_MAX - 1));
+        orders.push(DoneOrder {
+            id: order.id,
+            number,
+            action: order.action.word().to_owned(),
+            refusal: result.err(),
+        });
+        self.state.is_changed = true;
+    }
+
+    /// Carries out an order. `is_in_menu`: a flow is playing to the caller.
+    pub fn carry_out(&mut self, order: &Control, is_in_menu: bool) -> Result<(), &'static str> {
+        if !self.media.holds_ports() {
+            return Err("the call's media does not pass through the cluster; set media.mode = \"anchored\"");
+        }
+        self.prepare();
+        let tenant = order.tenant.as_ref();
+        match &order.action {
+            Action::Play(..) if is_in_menu => return Err("a flow is playing to the caller"),
+            Action::Play(to, name) => return self.begin_prompt(*to, name, tenant),
+            Action::Digits(to, _) if !self.takes_info(*to) && !playback::is_possible(self.media, *to) => {
+                return Err(NO_AUDIO);
+            }
+            Action::Digits(to, digits) => self.state.digits.push((*to, digits.clone())),
+            Action::Record(format, tenant) => self.record_to_file(*format, tenant.as_ref(), false),
+            Action::Pause(is_paused) => return self.pause(*is_paused, tenant),
+            Action::Listen(..) if self.state.record.listeners.len() >= LISTENERS_MAX => {
+                return Err("the call has four streams already");
+            }
+            Action::Listen(url, tracks) => {
+                let listener = Listener {
+                    number: self.state.next_number(),
+                    url: url.clone(),
+                    tracks: *tracks,
+                    tenant: tenant.cloned(),
+                };
+                self.attach_listener(&listener);
+                self.state.record.listeners.push(listener);
+            }
+            Action::StopListening => {
+                let is_own = |it: &mut Listener| tenant.is_none() || it.tenant.as_ref() == tenant;
+                let stopped: Vec<_> = self.state.record.listeners.extract_if(.., is_own).collect();
+                stopped.iter().for_each(|it| self.attach(it.number, None));
+            }
+            Action::Transfer(_) | Action::Connect(_) => {}
+        }
+        Ok(())
+    }
+
+    fn begin_prompt(&mut self, to: Side, name: &str, tenant: Option<&Name>) -> Result<(), &'static str> {
+        if !playback::is_possible(self.media, to) {
+            return Err(NO_AUDIO);
+        }
+        let of_trunk =
+            |side| self.cx.resources().trunks.get(self.cx.party_of(side)?.trunk()?)?.tenant.clone();
+        let tenant = tenant.cloned().or_else(|| Side::BOTH.into_iter().find_map(of_trunk));
+        let (number, began_ms) = (self.state.next_number(), millis(self.state.passed(self.cx.now())));
+        self.state.record.playing = Some(Playing { number, to, name: name.to_owned(), tenant, began_ms });
+        self.play().ok_or(NO_AUDIO)
+    }
+
+    /// The pause is in effect before it is committed, and so before the API responds.
+    fn pause(&mut self, is_paused: bool, tenant: Option<&Name>) -> Result<(), &'static str> {
+        let is_foreign = |(_, owner): &(Name, Option<Name>)| {
+            tenant.is_some() && owner.is_some() && owner.as_ref() != tenant
+        };
+        if self.state.record.parties.iter().any(is_foreign) {
+            return Err("the other party's tenant controls the pauses of this call");
+        }
+        self.state.record.is_paused = is_paused;
+        self.cx.relay(RelayChange::Pause(self.state.stream, is_paused));
+        if is_paused {
+            self.state.note("recording-paused".to_owned());
+        }
+        Ok(())
+    }
+
+    fn takes_info(&self, side: Side) -> bool {
+        self.cx.settings(side).is_some_and(|it| it.media.dtmf == Dtmf::Info)
+    }
+
+    /// Sends the digits whose order is committed.
+    pub(super) fn send_digits(&mut self) {
+        for (to, digits) in std::mem::take(&mut self.state.digits) {
+            for digit in digits.chars() {
+                match self.takes_info(to) {
+                    true => self.dialogs.send_digit(self.cx, to, digit, DIGIT_MS),
+                    false => self.cx.relay(RelayChange::SendDigit(self.state.stream, to, digit, DIGIT_MS)),
+                }
+            }
+        }
+    }
+}
+
+const NO_AUDIO: &str = "that leg has no audio in PCMA, PCMU, G.722 or Opus";
+const ORDERS_MAX: usize = 64;
+const LISTENERS_MAX: usize = 4;
+const DIGIT_MS: u16 = 100;

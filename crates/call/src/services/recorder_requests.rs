@@ -1,0 +1,237 @@
+//! The messages to a recorder, and their client transactions. The same leg gives the same Call-ID, tag and branches on any node.
+
+use bytes::Bytes;
+use dialog::{Body, InDialog};
+use machine::{Instant, Machine};
+use sip::{Framing, Message, Method, Name, OwnedMessage, Uri, Writer};
+use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
+
+use super::offer::BOUNDARY;
+use crate::base::identity::Identity;
+use crate::base::scope::Scope;
+use crate::dialogs::exchange::Response;
+use crate::dialogs::invite::ClientInvite;
+use crate::record::services::RecorderLeg;
+use crate::record::{Flow, Side};
+use crate::wire::next_hop::Heard;
+use crate::wire::route::{self, Branch, Tag};
+
+/// Writes the messages of one recorder's dialog.
+pub(super) struct Requests<'a> {
+    identity: &'a Identity,
+    leg: &'a RecorderLeg,
+}
+
+impl<'a> Requests<'a> {
+    pub const fn of(identity: &'a Identity, leg: &'a RecorderLeg) -> Requests<'a> {
+        Requests { identity, leg }
+    }
+
+    pub fn call_id(&self) -> [u8; 32] {
+        // Above the number of any attempt.
+        self.identity.egress_call_id(0x8000 | self.leg.number)
+    }
+
+    pub fn tag(&self) -> Tag {
+        route::tag(
+            self.identity.secret(),
+            self.identity.id(),
+            Side::Egress,
+            &[b"recorder", &self.leg.number.to_be_bytes()],
+        )
+    }
+
+    fn branch(&self, method: Method<'_>, cseq: u32) -> Branch {
+        let parts = [b"recorder", method.as_bytes(), &self.leg.number.to_be_bytes(), &cseq.to_be_bytes()];
+        route::branch(self.identity.secret(), self.identity.id(), &parts)
+    }
+
+    /// RFC 7866 §6.1.1.
+    fn contact(&self, flow: Flow) -> Vec<u8> {
+        [&self.identity.contact_value(Side::Egress, &flow, self.leg.uri.target.secure)[..], b";+sip.src"]
+            .concat()
+    }
+
+    /// The first INVITE.
+    pub fn invite(&self, now: Instant, flow: Flow, body: &[u8]) -> Option<Client> {
+        let (uri, branch, mut out) =
+            (self.leg.uri.target.uri(""), self.branch(Method::Invite, 1), Vec::new());
+        let mut writer = Writer::request(&mut out, Method::Invite, uri.as_bytes());
+        self.identity.push_via(writer.buffer(), Side::Egress, &flow, &branch);
+        writer.number(Name::MaxForwards, 70);
+        writer.header(
+            Name::From,
+            &[b"<sip:recording@", self.identity.context().domain.as_bytes(), b">;tag=", &self.tag()],
+        );
+        writer
+            .header(Name::To, &[b"<", uri.as_bytes(), b">"])
+            .header(Name::CallId, &[&self.call_id()])
+            .cseq(1, Method::Invite);
+        writer
+            .header(Name::Contact, &[&self.contact(flow)])
+            .named(b"X-Call-Id", &[self.identity.id().to_string().as_bytes()]);
+        writer.buffer().extend_from_slice(INVITE_LINES);
+        writer.body(content_type().as_bytes(), body);
+        self.start(now, (Method::Invite, branch), flow, out)
+    }
+
+    /// A request in the dialog, with the leg's CSeq.
+    pub fn in_dialog(&self, now: Instant, method: Method<'static>, body: Option<&[u8]>) -> Option<Client> {
+        let (flow, out) = self.write(method, self.leg.cseq, body)?;
+        self.start(now, (method, self.branch(method, self.leg.cseq)), flow, out)
+    }
+
+    pub fn ack(&self, cseq: u32) -> Option<(Flow, Bytes)> {
+        self.write(Method::Ack, cseq, None).map(|(flow, out)| (flow, out.into()))
+    }
+
+    fn write(&self, method: Method<'_>, cseq: u32, body: Option<&[u8]>) -> Option<(Flow, Vec<u8>)> {
+        let (session, context, kind) = (self.leg.session.as_ref()?, self.identity.context(), content_type());
+        let named = Uri::parse(session.dialog.next_hop()).ok().filter(|_| !self.leg.uri.is_restricted);
+        // A tenant's recorder gets every request at the address that has been checked.
+        let flow = named
+            .map_or(session.flow, |uri| Heard::of(context, None, session.flow).request(context, &uri, None));
+        let (via, contact) =
+            (self.identity.via_value(Side::Egress, &flow, &self.branch(method, cseq)), self.contact(flow));
+        let (contact, extra) =
+            if body.is_some() { (Some(&contact[..]), INVITE_LINES) } else { (None, &b""[..]) };
+        let (body, mut out) = (body.map(|bytes| Body { content_type: kind.as_bytes(), bytes }), Vec::new());
+        session.dialog.write_request(&mut out, &InDialog { method, cseq, via: &via, contact, extra, body });
+        Some((flow, out))
+    }
+
+    fn start(
+        &self,
+        now: Instant,
+        (method, branch): (Method<'_>, Branch),
+        flow: Flow,
+        request: Vec<u8>,
+    ) -> Option<Client> {
+        let (times, bytes) = (self.identity.times(), Bytes::from(request));
+        if method != Method::Invite {
+            return Some(Client::Other(
+                NonInviteClient::start(now, times, flow.is_reliable(), bytes),
+                flow,
+                branch,
+            ));
+        }
+        let message = OwnedMessage::parse(bytes.clone(), Framing::Datagram).ok()?;
+        Some(Client::Invite(Box::new(ClientInvite::new(
+            flow,
+            branch,
+            message,
+            InviteClient::start(now, times, flow.is_reliable(), bytes),
+        ))))
+    }
+
+    /// The response to a request of the recorder, and its flow.
+    pub fn response(
+        &self,
+        request: &Message<'_>,
+        flow: Flow,
+        status: u16,
+        sdp: Option<&str>,
+    ) -> (Flow, Bytes) {
+        let mut out = Vec::new();
+        let mut writer = Writer::response(&mut out, status, sip::reason_of(status).as_bytes());
+        for name in [Name::Via, Name::From, Name::To, Name::CallId, Name::CSeq] {
+            writer.copy(request, name);
+        }
+        writer
+            .header(Name::Contact, &[&self.contact(flow)])
+            .header(Name::Allow, &[b"INVITE, ACK, CANCEL, BYE, OPTIONS, UPDATE"]);
+        match sdp {
+            Some(sdp) => writer.body(b"application/sdp", sdp.as_bytes()),
+            None => writer.end(),
+        }
+        (Heard::of(self.identity.context(), None, flow).answer(request), out.into())
+    }
+}
+
+fn content_type() -> String {
+    format!("multipart/mixed;boundary={BOUNDARY}")
+}
+
+const INVITE_LINES: &[u8] = b"Require: siprec\r\nAllow: INVITE, ACK, CANCEL, BYE, OPTIONS, UPDATE\r\n\
+    Accept: application/sdp, application/rs-metadata-request\r\nMIME-Version: 1.0\r\n";
+
+/// The transaction of one request.
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a call has at most one, and only while it is recorded")]
+pub(super) enum Client {
+    Invite(Box<ClientInvite>),
+    Other(NonInviteClient, Flow, Branch),
+}
+
+impl Client {
+    /// The request, if it is an INVITE.
+    pub fn invite(&self) -> Option<&OwnedMessage> {
+        if let Client::Invite(invite) = self { Some(invite.message()) } else { None }
+    }
+
+    pub fn goes_along(&self, other: Flow) -> bool {
+        let flow = match self {
+            Client::Invite(invite) => invite.flow(),
+            Client::Other(_, flow, _) => *flow,
+        };
+        (flow.transport, flow.remote) == (other.transport, other.remote)
+    }
+
+    pub fn handle(&mut self, now: Instant, input: ClientInput) {
+        match self {
+            Client::Invite(invite) => invite.handle(now, input),
+            Client::Other(client, ..) => client.handle(now, input),
+        }
+    }
+
+    /// Takes a response. Gives whether it is to this request.
+    pub fn receive(&mut self, now: Instant, response: &Message<'_>) -> bool {
+        let (Ok(via), Some(status), Ok((_, method))) =
+            (response.top_via(), response.status(), response.cseq())
+        else {
+            return false;
+        };
+        let of = Response { branch: via.branch.unwrap_or_default(), status, method };
+        match self {
+            Client::Invite(invite) => invite.has_branch(of.branch) && invite.receive(now, &of),
+            Client::Other(client, _, branch) => {
+                (*branch == of.branch).then(|| client.handle(now, ClientInput::Response { status })).is_some()
+            }
+        }
+    }
+
+    /// Sends the ACK for a failure response to an INVITE.
+    pub fn acknowledge(&mut self, cx: &mut Scope, response: &Message<'_>) {
+        if let Client::Invite(invite) = self {
+            invite.acknowledge(cx, response, invite.flow());
+            while invite.poll(cx, false).is_some() {}
+        }
+    }
+
+    pub fn handle_timeout(&mut self, cx: &mut Scope) {
+        match self {
+            Client::Invite(invite) => invite.handle_timeout(cx),
+            Client::Other(client, ..) => client.handle_timeout(cx.now()),
+        }
+    }
+
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        match self {
+            Client::Invite(invite) => invite.poll_timeout(),
+            Client::Other(client, ..) => client.poll_timeout(),
+        }
+    }
+
+    /// Sends what is due, and gives the next other output.
+    pub fn poll(&mut self, cx: &mut Scope) -> Option<Tx> {
+        match self {
+            Client::Invite(invite) => invite.poll(cx, true),
+            Client::Other(client, flow, _) => loop {
+                match client.poll_output()? {
+                    Tx::Send(bytes) => cx.send(*flow, bytes),
+                    other => return Some(other),
+                }
+            },
+        }
+    }
+}

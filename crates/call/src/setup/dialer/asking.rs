@@ -1,0 +1,147 @@
+//! The target `lookup:`: a web service is sent the facts of the call, and answers with targets or a refusal.
+
+use serde::Deserialize;
+use serde_json::json;
+use sip::Message;
+use trunk::{Chosen, InFlow, ServiceUrl, Target, TargetSpec};
+
+use super::{Dialer, Dialled};
+use crate::base::io::{Output, Question};
+use crate::base::scope::{CallTimer, Scope};
+use crate::record::reject::Answer;
+use crate::record::{Attempt, AttemptEnd, Facts, Side};
+use crate::wire::next_hop::target_address;
+
+/// The answer of a web service. Unknown keys are ignored.
+#[derive(Deserialize)]
+struct Routed {
+    #[serde(default)]
+    targets: Vec<String>,
+    #[serde(default)]
+    headers: serde_json::Map<String, serde_json::Value>,
+    refuse: Option<u16>,
+    reason: Option<String>,
+}
+
+impl Dialer {
+    /// Sends the question of the current attempt. A successor sends it again.
+    pub(super) fn ask(&self, cx: &mut Scope, url: &ServiceUrl) -> Option<Dialled> {
+        let (attempt, trunk, admit) = (self.attempt()?, self.target()?.party.name().clone(), &self.admit);
+        let Some(delivery) = cx.settings(Side::Egress).map(|it| &it.delivery) else {
+            return Some(Dialled::Failed(503));
+        };
+        let (timeout, key) = (delivery.lookup_timeout, cx.secret().lookup_key(&trunk, delivery.lookup_key));
+        let body = json!({
+            "id": cx.id().to_string(),
+            "from": if admit.caller.private { Facts::WITHHELD } else { &admit.caller.number },
+            "to": admit.plan.called,
+            "trunk": trunk.as_str(),
+            "tenant": cx.resources().trunks.get(&trunk).and_then(|it| Some(it.tenant.as_ref()?.as_str())),
+            "started_at": admit.started_at.to_rfc3339(),
+            "headers": passed_headers(cx, &self.invite.view()),
+        });
+        let (body, seconds) = (body.to_string().into_bytes(), cx.wall().0.div_euclid(1_000));
+        let signature = auth::webhook_signature(key.as_bytes(), seconds, &body);
+        cx.set_timer(CallTimer::NoResponse, timeout);
+        cx.output(Output::Ask(Box::new(Question { attempt, url: url.clone(), body, signature, timeout })));
+        None
+    }
+
+    /// Takes the web service's answer for an attempt; `None` if there is none.
+    pub fn routed(&mut self, cx: &mut Scope, attempt: u16, body: Option<&[u8]>) -> Option<Dialled> {
+        let current =
+            self.attempt.as_ref().filter(|it| it.is_open() && it.number == attempt && cx.is_trying())?.target;
+        let Some(routed) = body.and_then(|body| serde_json::from_slice::<Routed>(body).ok()) else {
+            return Some(Dialled::Failed(502));
+        };
+        if let Some(status) = routed.refuse.filter(|it| (400..700).contains(it) && ![401, 407].contains(it)) {
+            let reason: String =
+                routed.reason.unwrap_or_default().chars().filter(|it| !it.is_control()).take(100).collect();
+            self.fail(cx, None);
+            return Some(Dialled::Refuse(Answer::new(
+                status,
+                format!("lookup: {}", if reason.is_empty() { "refused" } else { &reason }),
+            )));
+        }
+        let onward = self.routed_targets(cx, &routed)?;
+        if onward.is_empty() {
+            return Some(Dialled::Failed(404));
+        }
+        self.fail(cx, None);
+        self.propose(
+            cx,
+            Attempt {
+                onward,
+                ..Attempt::plain(attempt + 1, current + 1, AttemptEnd { status: 302, at: cx.wall() })
+            },
+        );
+        None
+    }
+
+    /// The targets of an answer that the trunk may call. A look-up can't lead to another.
+    fn routed_targets(&self, cx: &mut Scope, routed: &Routed) -> Option<Vec<Target>> {
+        let (asked, admit) = (self.target()?, &self.admit);
+        let call = InFlow {
+            ingress: Some(cx.caller()).filter(|_| !admit.ingress.is_internal()),
+            owner: asked.party.name(),
+            called: &admit.plan.called,
+            is_failover: asked.is_failover,
+            is_before_queue: false,
+            routing: cx.routing(&admit.facts),
+        };
+        let (is_restricted, headers) = (asked.lookup()?.is_restricted, headers(routed));
+        let is_ours =
+            |it: &Target| target_address(it).is_some_and(|at| cx.context().has_socket(it.transport, at));
+        let expand = |text: &String| {
+            let targets = TargetSpec::parse(text)
+                .map(|spec| Chosen { spec: &spec, is_restricted }.targets(cx.resources(), &call));
+            targets
+                .unwrap_or_default()
+                .into_iter()
+                .filter(|it| it.lookup().is_none() && !is_ours(it))
+                .collect::<Vec<_>>()
+        };
+        let lists: Vec<_> = routed.targets.iter().take(TARGETS_MAX).map(expand).collect();
+        if lists.iter().any(Vec::is_empty) {
+            cx.note("lookup-target-refused");
+        }
+        Some(
+            lists
+                .into_iter()
+                .flatten()
+                .take(TARGETS_MAX)
+                .map(|it| Target { headers: headers.clone(), ..it })
+                .collect(),
+        )
+    }
+}
+
+/// Whether a header field carries an application's data.
+fn is_of_application(name: &str) -> bool {
+    let is_token = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    is_token
+        && (name.eq_ignore_ascii_case("User-to-User")
+            || name.get(..2).is_some_and(|it| it.eq_ignore_ascii_case("X-")))
+}
+
+/// The application's fields of the INVITE that a callee of the trunk would get.
+fn passed_headers(cx: &Scope, invite: &Message<'_>) -> serde_json::Map<String, serde_json::Value> {
+    let (passage, text) =
+        (cx.passage(invite, Side::Egress), |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned());
+    let passed =
+        invite.headers().filter(|it| passage.lets(it)).map(|it| (text(it.name), text(it.value).into()));
+    passed.filter(|(name, _)| is_of_application(name)).collect()
+}
+
+/// The fields of an answer that may go into an INVITE.
+fn headers(routed: &Routed) -> Option<Box<[(String, String)]>> {
+    let text = |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let all = routed.headers.iter().map(|(name, value)| (name.clone(), text(value)));
+    let fit = all.filter(|(name, value)| {
+        is_of_application(name) && name.len() + value.len() <= 256 && !value.contains(char::is_control)
+    });
+    Some(fit.take(HEADERS_MAX).collect::<Box<[_]>>()).filter(|it| !it.is_empty())
+}
+
+const TARGETS_MAX: usize = 16;
+const HEADERS_MAX: usize = 8;

@@ -1,0 +1,102 @@
+//! Calls that the API places. Such a call begins with an internal INVITE that no dialog stands behind. Once its first target has
+//! answered, it transfers that empty leg to the second target.
+
+use std::net::IpAddr;
+
+use bytes::Bytes;
+use sip::{Framing, Message, Method, Name, Writer};
+use trunk::{Party, TargetSpec};
+
+use crate::record::InviteKey;
+use crate::wire::context::{Context, Secret};
+use crate::wire::voucher::Voucher;
+
+/// The prefix of the header fields that only internal INVITEs have.
+pub(crate) const INTERNAL: &[u8] = b"Banyan-";
+const TARGET: &str = "Banyan-Target";
+const CONNECT: &str = "Banyan-Connect";
+const HOST: &str = "placed.invalid";
+
+/// A call to place.
+#[derive(Clone, Debug)]
+pub struct Placing {
+    /// The trunk that pays for it.
+    pub party: Party,
+    /// The target that is called first, and the one that it is connected to.
+    pub targets: [TargetSpec; 2],
+    /// Whether a tenant has chosen them.
+    pub is_restricted: bool,
+    /// The number that both are shown.
+    pub caller_id: String,
+    /// The same key gives the same call, on any node.
+    pub key: String,
+}
+
+impl Placing {
+    /// Its INVITE, at a home.
+    pub fn invite(&self, context: &Context) -> Option<Bytes> {
+        let digest = context.secret.digest(&[b"placed", self.party.name().as_bytes(), self.key.as_bytes()]);
+        let (call_id, domain, [first, second]) = (format!("{digest:032x}"), &context.domain, &self.targets);
+        let user = if let TargetSpec::Number(number) = first { number } else { "placed" };
+        let (uri, mut out) = (format!("sip:{user}@{domain}"), Vec::with_capacity(1_024));
+        let from =
+            if self.caller_id.is_empty() { "anonymous".into() } else { trunk::escaped(&self.caller_id) };
+        let mut writer = Writer::request(&mut out, Method::Invite, uri.as_bytes());
+        let via = format!("SIP/2.0/UDP {HOST};branch={}", branch(&context.secret, call_id.as_bytes()));
+        writer.header(Name::Via, &[via.as_bytes()]).number(Name::MaxForwards, 70);
+        writer.header(Name::From, &[format!("<sip:{from}@{domain}>;tag=placed").as_bytes()]);
+        writer.header(Name::PAssertedIdentity, &[format!("<sip:{from}@{domain}>").as_bytes()]);
+        writer.header(Name::To, &[b"<", uri.as_bytes(), b">"]).header(Name::CallId, &[call_id.as_bytes()]);
+        writer.cseq(1, Method::Invite).header(Name::Contact, &[b"<sip:", HOST.as_bytes(), b">"]);
+        writer.buffer().extend(target_line(first, self.is_restricted).bytes());
+        writer.named(CONNECT.as_bytes(), &[written(second, self.is_restricted).as_bytes()]);
+        writer.body(b"application/sdp", offer(context.interfaces.first()?.media).as_bytes());
+        let invite = Voucher::new(self.party.clone(), None)
+            .attach(&context.secret, &Message::parse(&out, Framing::Datagram).ok()?)?;
+        Some(invite.bytes().clone())
+    }
+}
+
+/// Early media goes to the discard port (RFC 863).
+fn offer(address: IpAddr) -> String {
+    let kind = if address.is_ipv4() { "IP4" } else { "IP6" };
+    format!(
+        "v=0\r\no=- 1 1 IN {kind} {address}\r\ns=-\r\nc=IN {kind} {address}\r\nt=0 0\r\n\
+         m=audio 9 RTP/AVP 8 0 101\r\na=rtpmap:101 telephone-event/8000\r\na=fmtp:101 0-15\r\n"
+    )
+}
+
+fn branch(secret: &Secret, call_id: &[u8]) -> String {
+    format!("z9hG4bK{:032x}", secret.digest(&[b"placed branch", call_id]))
+}
+
+/// Whether this is the INVITE of a placed call. Its key has the branch [`InviteKey::PLACED`].
+pub(crate) fn is_placed(secret: &Secret, via: &sip::Via<'_>, call_id: &[u8]) -> Option<u64> {
+    (via.host == HOST.as_bytes() && via.branch == Some(branch(secret, call_id).as_bytes()))
+        .then_some(InviteKey::PLACED)
+}
+
+fn written(spec: &TargetSpec, is_restricted: bool) -> String {
+    format!("{} {spec}", if is_restricted { "restricted" } else { "free" })
+}
+
+/// Reads a target of one of these fields, and whether it is restricted.
+pub(crate) fn read(value: &[u8]) -> Option<(TargetSpec, bool)> {
+    let (word, spec) = std::str::from_utf8(value).ok()?.split_once(' ')?;
+    Some((TargetSpec::parse(spec).ok()?, word != "free"))
+}
+
+/// The header line by which an internal INVITE names its target.
+pub(crate) fn target_line(spec: &TargetSpec, is_restricted: bool) -> String {
+    format!("{TARGET}: {}\r\n", written(spec, is_restricted))
+}
+
+/// The target that an internal INVITE names.
+pub(crate) fn target(invite: &Message<'_>) -> Option<(TargetSpec, bool)> {
+    read(invite.find(TARGET.as_bytes())?)
+}
+
+/// The second target in the INVITE of a placed call.
+pub(crate) fn second_target(invite: &Message<'_>) -> Option<(TargetSpec, bool)> {
+    read(invite.find(CONNECT.as_bytes())?)
+}

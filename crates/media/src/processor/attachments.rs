@@ -1,0 +1,174 @@
+//! The attachments of one stream, and the pause that keeps audio from those that record or listen.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+
+use env::{Attachment, AttachmentOutput, BotCommand, RelaySide};
+use machine::Instant;
+
+use super::fork::Fork;
+use super::stream::Stream;
+use super::tape::Tape;
+use super::{Chunk, Generated, of};
+use crate::packet::RtpHeader;
+
+#[derive(Debug, Default)]
+pub(crate) struct Attachments {
+    all: Vec<(u16, Attached)>,
+    is_paused: bool,
+    parts: VecDeque<(u16, AttachmentOutput)>,
+}
+
+#[derive(Debug)]
+enum Attached {
+    Forks(Box<[Option<Fork>; 2]>),
+    Tape(Tape),
+    Stream(Box<Stream>),
+}
+
+impl Attachments {
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    pub(super) fn has_bot(&self) -> bool {
+        self.all.iter().any(|(_, it)| matches!(it, Attached::Stream(stream) if stream.is_bot()))
+    }
+
+    /// Whether packets from this address are a recorder's.
+    pub fn is_recorder(&self, from: SocketAddr) -> bool {
+        let has = |forks: &[Option<Fork>; 2]| forks.iter().flatten().any(|fork| fork.is_at(from));
+        self.all.iter().any(|(_, it)| matches!(it, Attached::Forks(forks) if has(forks)))
+    }
+
+    /// Adds or removes an attachment. A fork follows its new description; a file or a stream that exists goes on.
+    pub(super) fn set(
+        &mut self,
+        now: Instant,
+        number: u16,
+        attachment: Option<&Attachment>,
+        ssrcs: [u32; 2],
+    ) {
+        let known = self.all.iter().position(|(it, _)| *it == number).map(|at| self.all.remove(at).1);
+        let attached = match (attachment, known) {
+            (None, Some(Attached::Tape(mut tape))) => {
+                return self.parts.push_back((number, tape.finish(now)));
+            }
+            (None, _) => return,
+            (Some(Attachment::Fork(tracks)), known) => {
+                let mut forks = if let Some(Attached::Forks(forks)) = known { forks } else { Box::default() };
+                for ((fork, track), ssrc) in forks.iter_mut().zip(tracks).zip(ssrcs) {
+                    match (fork.as_mut(), track) {
+                        (Some(fork), Some(track)) if fork.key() == track.key => fork.update(*track),
+                        _ => *fork = track.map(|track| Fork::new(now, track, ssrc)),
+                    }
+                }
+                Attached::Forks(forks)
+            }
+            (Some(_), Some(known)) => known,
+            (Some(Attachment::File(file)), None) => Attached::Tape(Tape::new(now, file.offset)),
+            (Some(Attachment::Stream(stream)), None) => Attached::Stream(Box::new(Stream::new(now, stream))),
+        };
+        self.all.push((number, attached));
+    }
+
+    /// Removes all attachments.
+    pub fn clear(&mut self, now: Instant) {
+        while let Some((number, _)) = self.all.last() {
+            self.set(now, *number, None, [0; 2]);
+        }
+    }
+
+    pub fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+        for (_, attached) in &mut self.all {
+            if let Attached::Forks(forks) = attached {
+                forks.iter_mut().flatten().for_each(Fork::interrupt);
+            }
+        }
+    }
+
+    /// Takes audio of the track that comes from a side.
+    pub(super) fn hear(
+        &mut self,
+        now: Instant,
+        from: RelaySide,
+        chunk: Chunk<'_>,
+        out: &mut VecDeque<Generated>,
+    ) {
+        for (_, attached) in &mut self.all {
+            match attached {
+                Attached::Stream(stream) if stream.is_bot() || !self.is_paused => {
+                    stream.write(now, from, chunk)
+                }
+                Attached::Forks(forks) if !self.is_paused => {
+                    of(forks, from).iter_mut().for_each(|it| it.write(now, chunk, out))
+                }
+                Attached::Tape(tape) if !self.is_paused => tape.write(now, from, chunk),
+                _ => {}
+            }
+        }
+    }
+
+    /// Takes a packet that can't be decoded.
+    pub(super) fn pass(
+        &mut self,
+        now: Instant,
+        from: RelaySide,
+        header: &RtpHeader,
+        payload: &[u8],
+        out: &mut VecDeque<Generated>,
+    ) {
+        for (_, attached) in self.all.iter_mut().filter(|_| !self.is_paused) {
+            if let Attached::Forks(forks) = attached {
+                of(forks, from).iter_mut().for_each(|fork| fork.pass(now, header, payload, out));
+            }
+        }
+    }
+
+    pub(super) fn digit(&mut self, digit: char) {
+        self.streams().for_each(|(_, stream)| stream.digit(digit));
+    }
+
+    /// Does the work of 20 ms, and gives a bot's audio for that time. `is_held`: the bot must wait for a prompt.
+    pub(super) fn tick(
+        &mut self,
+        now: Instant,
+        is_held: bool,
+        out: &mut VecDeque<Generated>,
+    ) -> Option<Vec<i16>> {
+        let mut spoken = None;
+        for (number, attached) in &mut self.all {
+            match attached {
+                Attached::Forks(forks) => forks.iter_mut().flatten().for_each(|fork| fork.tick(now, out)),
+                Attached::Tape(tape) => self.parts.extend(tape.poll(now).map(|part| (*number, part))),
+                Attached::Stream(stream) => {
+                    stream.tick(now);
+                    spoken = spoken.or_else(|| if is_held { None } else { stream.play() });
+                }
+            }
+        }
+        spoken
+    }
+
+    pub(super) fn command(&mut self, number: u16, command: BotCommand) -> bool {
+        self.streams().find(|(it, _)| *it == number).is_none_or(|(_, stream)| stream.command(command))
+    }
+
+    /// A bot that has closed, and whose last audio has been played.
+    pub(super) fn poll_finished(&mut self) -> Option<u16> {
+        self.streams().find_map(|(number, stream)| stream.poll_finished().then_some(number))
+    }
+
+    pub(super) fn poll_output(&mut self) -> Option<(u16, AttachmentOutput)> {
+        self.parts
+            .pop_front()
+            .or_else(|| self.streams().find_map(|(number, stream)| Some((number, stream.poll_output()?))))
+    }
+
+    fn streams(&mut self) -> impl Iterator<Item = (u16, &mut Stream)> {
+        self.all.iter_mut().filter_map(|(number, it)| {
+            if let Attached::Stream(it) = it { Some((*number, &mut **it)) } else { None }
+        })
+    }
+}

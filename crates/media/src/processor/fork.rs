@@ -1,0 +1,113 @@
+//! One track as RTP and RTCP to a SIPREC recorder (RFC 7866 §8). Telephone events are never sent.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+
+use codec::encode;
+use env::{ForkTrack, SrtpKey};
+use machine::Instant;
+
+use super::reports::Reports;
+use super::source::Source;
+use super::{Chunk, Generated};
+use crate::packet::{Component, RtpHeader, read_rtp};
+use crate::srtp::{GROWTH_MAX, Sender};
+
+#[derive(Debug)]
+pub(super) struct Fork {
+    track: ForkTrack,
+    source: Source,
+    reports: Reports,
+    sender: Option<Box<Sender>>,
+    /// The source and the timestamp of the last packet that was passed unchanged.
+    passed: Option<(u32, u32)>,
+    /// Whether chunks may have been left out, so that the next one's pause is not known.
+    is_interrupted: bool,
+}
+
+impl Fork {
+    pub fn new(now: Instant, track: ForkTrack, ssrc: u32) -> Fork {
+        let sender = track.key.map(|key| Box::new(Sender::new(key, None)));
+        Fork {
+            track,
+            source: Source::new(now, ssrc, 8_000),
+            reports: Reports::new(now),
+            sender,
+            passed: None,
+            is_interrupted: true,
+        }
+    }
+
+    pub const fn key(&self) -> Option<SrtpKey> {
+        self.track.key
+    }
+
+    /// Applies a new answer with the same key.
+    pub const fn update(&mut self, track: ForkTrack) {
+        self.track = track;
+    }
+
+    pub const fn interrupt(&mut self) {
+        (self.is_interrupted, self.passed) = (true, None);
+    }
+
+    /// Whether this is an address of the recorder.
+    pub fn is_at(&self, address: SocketAddr) -> bool {
+        [self.track.remote.rtp, self.track.remote.rtcp].contains(&address)
+    }
+
+    pub fn write(&mut self, now: Instant, chunk: Chunk<'_>, out: &mut VecDeque<Generated>) {
+        let Some(law) = self.track.law else { return };
+        let pause = chunk.pause.filter(|_| !std::mem::take(&mut self.is_interrupted));
+        self.source.skip(self.source.pause_before(now, Chunk { pause, ..chunk }));
+        for samples in chunk.samples.chunks(PACKET_MAX) {
+            let bytes = self
+                .source
+                .packet(law.payload(), None, |it| it.extend(samples.iter().map(|it| encode(law, *it))));
+            self.source.advance(samples.len() as u32);
+            self.send(Component::Rtp, bytes, out);
+        }
+        self.source.touch(now);
+    }
+
+    /// Passes a packet of a codec that can't be decoded, if the recorder takes it.
+    pub fn pass(&mut self, now: Instant, header: &RtpHeader, payload: &[u8], out: &mut VecDeque<Generated>) {
+        if self.track.passed != Some(header.payload) {
+            return;
+        }
+        let before =
+            self.passed.replace((header.ssrc, header.timestamp)).filter(|(ssrc, _)| *ssrc == header.ssrc);
+        let idle = || self.source.pause_before(now, Chunk { samples: &[], pause: None });
+        self.source
+            .advance(before.map_or_else(idle, |(_, timestamp)| header.timestamp.wrapping_sub(timestamp)));
+        self.source.touch(now);
+        let bytes = self.source.packet(header.payload, None, |it| it.extend_from_slice(payload));
+        self.send(Component::Rtp, bytes, out);
+    }
+
+    pub fn tick(&mut self, now: Instant, out: &mut VecDeque<Generated>) {
+        if let Some(bytes) = self.reports.poll(now, &self.source) {
+            self.send(Component::Rtcp, bytes, out);
+        }
+    }
+
+    fn send(&mut self, component: Component, mut bytes: Vec<u8>, out: &mut VecDeque<Generated>) {
+        if let Some(sender) = &mut self.sender {
+            let (length, header) = (bytes.len(), read_rtp(&bytes).filter(|_| component == Component::Rtp));
+            bytes.resize(length + GROWTH_MAX, 0);
+            let sealed = match header {
+                Some(header) => sender.seal_rtp(&mut bytes, length, &header),
+                None => sender.seal_rtcp(&mut bytes, length),
+            };
+            // No other owner of the call has this SSRC, so a checkpoint needs no commit.
+            sender.poll_wanted().into_iter().for_each(|mark| sender.recorded(mark));
+            let Ok(length) = sealed else { return };
+            bytes.truncate(length);
+        }
+        let to = if component == Component::Rtp { self.track.remote.rtp } else { self.track.remote.rtcp };
+        out.push_back(Generated { side: self.track.from, component, to: Some(to), bytes });
+    }
+}
+
+/// 60 ms.
+const PACKET_MAX: usize = 480;

@@ -1,0 +1,85 @@
+//! Turns one peer's RTP into samples: orders by sequence number, conceals losses and measures pauses.
+
+use codec::{Decoder, Rate, Resampler};
+use env::AudioCodec;
+
+use super::Chunk;
+use crate::packet::RtpHeader;
+
+#[derive(Debug, Default)]
+pub(super) struct Inbound {
+    /// The codec that the audio is transcoded to.
+    other: Option<AudioCodec>,
+    decoder: Option<(AudioCodec, Decoder)>,
+    resampler: Option<Resampler>,
+    /// The source and its last sequence number.
+    last: Option<(u32, u16)>,
+    /// The timestamp that follows the last audio.
+    expected: Option<u32>,
+    /// Whether a packet was lost or damaged since then.
+    has_loss: bool,
+    samples: Vec<i16>,
+    narrow: Vec<i16>,
+}
+
+/// The audio of one packet, after any concealed loss.
+pub(super) struct Decoded<'a> {
+    pub narrow: Chunk<'a>,
+    /// The same at 16 kHz, if the codec has that.
+    pub wide: Option<&'a [i16]>,
+}
+
+impl Inbound {
+    pub fn set_other(&mut self, other: Option<AudioCodec>) {
+        self.other = other;
+        self.decoder.take_if(|(codec, decoder)| Rate::of(*codec, other) != decoder.rate());
+    }
+
+    /// Takes any RTP packet of the peer. `codec` is that of its payload type, if it carries audio.
+    pub fn decode(
+        &mut self,
+        header: &RtpHeader,
+        payload: &[u8],
+        codec: Option<AudioCodec>,
+    ) -> Option<Decoded<'_>> {
+        let last = self.last.filter(|(ssrc, _)| *ssrc == header.ssrc);
+        match last.map(|(_, sequence)| header.sequence.wrapping_sub(sequence).cast_signed()) {
+            Some(-100..=0) => return None,
+            Some(step @ 1..3_000) => self.has_loss |= step > 1,
+            // A new source, or one that has restarted (RFC 3550 A.1).
+            _ => self.expected = None,
+        }
+        self.last = Some((header.ssrc, header.sequence));
+        let codec = codec.filter(|_| !payload.is_empty())?;
+        if self.decoder.take_if(|(known, _)| *known != codec).is_some() {
+            self.expected = None;
+        }
+        let (_, decoder) =
+            self.decoder.get_or_insert_with(|| (codec, Decoder::new(codec, Rate::of(codec, self.other))));
+        let ticks_per_sample = codec.clock_rate() / 8_000;
+        let missing = self.expected.map(|it| header.timestamp.wrapping_sub(it) / ticks_per_sample);
+        let mut pause = missing.filter(|it| *it < PAUSE_MAX);
+        self.samples.clear();
+        if let Some(missing) = pause.filter(|it| self.has_loss && (8..=CONCEALED_MAX).contains(it)) {
+            decoder.conceal(missing as usize / 8, payload, &mut self.samples);
+            pause = Some(missing % 8);
+        }
+        let concealed = self.samples.len();
+        self.has_loss = !decoder.decode(payload, &mut self.samples);
+        if self.has_loss {
+            return None;
+        }
+        let decoded = (self.samples.len() - concealed) * 8 / decoder.rate().per_ms();
+        self.expected = Some(header.timestamp.wrapping_add(decoded as u32 * ticks_per_sample));
+        if decoder.rate() == Rate::Narrow {
+            return Some(Decoded { narrow: Chunk { samples: &self.samples, pause }, wide: None });
+        }
+        self.narrow = self.resampler.get_or_insert_with(|| Resampler::new(Rate::Wide)).convert(&self.samples);
+        Some(Decoded { narrow: Chunk { samples: &self.narrow, pause }, wide: Some(&self.samples) })
+    }
+}
+
+/// A loss of more than 120 ms stays a pause.
+const CONCEALED_MAX: u32 = 960;
+/// A timestamp that is ten minutes ahead, or behind, is a jump of the source's clock.
+const PAUSE_MAX: u32 = 600 * 8_000;

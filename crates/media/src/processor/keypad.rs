@@ -1,0 +1,94 @@
+//! Follows the keys that one peer presses, as telephone events (RFC 4733) or as tones.
+
+use std::time::Duration;
+
+use machine::Instant;
+
+use crate::dtmf::converter::key;
+use crate::dtmf::tones::ToneDetector;
+use crate::packet::RtpHeader;
+
+/// The state of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Key {
+    pub key: char,
+    /// Its duration so far.
+    pub ms: u32,
+    /// Whether this is the first report of the press.
+    pub is_new: bool,
+    pub is_over: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Keypad {
+    /// The timestamp and the duration of the last event, and whether it has ended.
+    event: Option<(u32, u32, bool)>,
+    /// The duration of the earlier segments of a long event (RFC 4733 §2.5.1.3).
+    earlier_ms: u32,
+    tones: Option<ToneDetector>,
+    tone: Option<Key>,
+    /// The last key that was reported, its time, and whether it came as an event.
+    reported: Option<(char, Instant, bool)>,
+}
+
+impl Keypad {
+    /// Takes an event packet.
+    pub fn event(
+        &mut self,
+        now: Instant,
+        header: &RtpHeader,
+        payload: &[u8],
+        clock_rate: u32,
+    ) -> Option<Key> {
+        let &[code, flags, high, low] = payload.first_chunk::<4>()?;
+        let (key, is_over, duration) =
+            (key(code)?, flags & 0x80 != 0, u32::from(u16::from_be_bytes([high, low])));
+        let ms = |ticks: u32| ticks * 1_000 / clock_rate.max(1);
+        let is_new = match self.event {
+            Some((timestamp, _, true)) if timestamp == header.timestamp => return None,
+            Some((timestamp, ..)) if timestamp == header.timestamp => false,
+            Some((timestamp, lasted, false)) if timestamp.wrapping_add(lasted) == header.timestamp => {
+                self.earlier_ms = self.earlier_ms.saturating_add(ms(lasted));
+                false
+            }
+            _ => true,
+        };
+        self.earlier_ms *= u32::from(!is_new);
+        self.event = Some((header.timestamp, duration, is_over));
+        self.report(now, Key { key, ms: self.earlier_ms.saturating_add(ms(duration)), is_new, is_over }, true)
+    }
+
+    /// Takes decoded audio of 8 kHz.
+    pub fn audio(&mut self, now: Instant, samples: &[i16], is_relaxed: bool) -> Option<Key> {
+        let tones = self.tones.get_or_insert_with(|| ToneDetector::new(is_relaxed));
+        let begun = tones.detect(samples.iter().copied());
+        let key = match (begun, tones.pressed(), self.tone) {
+            (_, Some((key, lasted)), _) => {
+                Key { key, ms: lasted / 8, is_new: begun.is_some(), is_over: false }
+            }
+            (Some(key), None, _) => Key { key, ms: 40, is_new: true, is_over: true },
+            (None, None, Some(held)) => Key { is_new: false, is_over: true, ..held },
+            (None, None, None) => return None,
+        };
+        self.tone = Some(key).filter(|it| !it.is_over);
+        self.report(now, key, false)
+    }
+
+    /// Whether the latest audio may be part of a tone.
+    pub fn suspects_tone(&self) -> bool {
+        self.tones.as_ref().is_some_and(ToneDetector::suspects)
+    }
+
+    /// A peer may send a digit both as an event and as a tone. Only the one that came first counts.
+    fn report(&mut self, now: Instant, key: Key, is_event: bool) -> Option<Key> {
+        if self.reported.is_some_and(|(known, at, as_event)| {
+            known == key.key && as_event != is_event && now.since(at) < SAME
+        }) {
+            return None;
+        }
+        self.reported = Some((key.key, now, is_event));
+        Some(key)
+    }
+}
+
+const SAME: Duration = Duration::from_millis(600);

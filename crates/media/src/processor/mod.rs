@@ -1,0 +1,308 @@
+//! The processor: an endpoint that works on samples. It transcodes, encodes playback, and feeds attachments.
+//!
+//! Each peer's packets are decoded once. There is no jitter buffer: audio leaves as it arrives, a loss is concealed when the
+//! next packet shows it, and a late packet is dropped.
+
+mod attachments;
+mod fork;
+mod inbound;
+mod keypad;
+mod keys;
+mod outbound;
+mod reports;
+mod source;
+mod stream;
+mod tape;
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use codec::{Rate, decode};
+use env::{Attachment, AttachmentOutput, Audio, BotCommand, DigitMethod, Law, RelaySide};
+use machine::Instant;
+
+use crate::events::Event;
+use crate::packet::{Component, Packet, RtpHeader};
+use attachments::Attachments;
+use inbound::Inbound;
+use keypad::Keypad;
+use outbound::Outbound;
+use reports::Reports;
+
+/// A packet that the processor has generated.
+#[derive(Debug)]
+pub(crate) struct Generated {
+    /// The side whose port sends it.
+    pub side: RelaySide,
+    pub component: Component,
+    /// Its destination, if it is ready to be sent. Otherwise it is for the side's peer, and not encrypted yet.
+    pub to: Option<SocketAddr>,
+    pub bytes: Vec<u8>,
+}
+
+/// Consecutive samples of 8 kHz.
+#[derive(Clone, Copy, Debug)]
+struct Chunk<'a> {
+    samples: &'a [i16],
+    /// The number of samples of silence since the chunk before; `None` if the source has changed or has no clock.
+    pause: Option<u32>,
+}
+
+/// The processor's state for one peer.
+#[derive(Debug)]
+struct Peer {
+    inbound: Inbound,
+    keypad: Keypad,
+    /// Absent without a format.
+    outbound: Option<Outbound>,
+    reports: Reports,
+}
+
+/// The processor of one stream.
+#[derive(Debug)]
+pub(crate) struct Processor {
+    audio: Audio,
+    /// The caller, then the callee.
+    peers: [Peer; 2],
+    /// The side that the player sends to.
+    listener: Option<RelaySide>,
+    attachments: Attachments,
+    packets: VecDeque<Generated>,
+    events: VecDeque<(RelaySide, Event)>,
+    next_tick: Instant,
+    /// The last SSRC that was given out.
+    ssrc: u32,
+}
+
+impl Processor {
+    pub fn new(now: Instant, audio: Audio) -> Processor {
+        let peer = || Peer {
+            inbound: Inbound::default(),
+            keypad: Keypad::default(),
+            outbound: None,
+            reports: Reports::new(now),
+        };
+        // An earlier owner of the call had other SSRCs, so no SRTP index is used twice.
+        let ssrc = audio.seed ^ (now.as_nanos() >> 10) as u32;
+        let (attachments, packets, events) = Default::default();
+        let mut processor = Processor {
+            audio: audio.clone(),
+            peers: [peer(), peer()],
+            listener: None,
+            attachments,
+            packets,
+            events,
+            next_tick: now,
+            ssrc,
+        };
+        processor.update(now, audio);
+        processor
+    }
+
+    /// Applies the formats of a new offer or answer.
+    pub fn update(&mut self, now: Instant, audio: Audio) {
+        for side in SIDES {
+            let (other, ssrc) =
+                (audio.of(side.other()).filter(|_| audio.is_transcoded).map(|it| it.codec), self.next_ssrc());
+            let peer = of(&mut self.peers, side);
+            peer.inbound.set_other(other);
+            match (audio.of(side), &mut peer.outbound) {
+                (Some(format), Some(outbound)) => {
+                    outbound.update(format, Rate::of(format.codec, other), ssrc)
+                }
+                (format, outbound) => {
+                    *outbound = format.map(|it| Outbound::new(now, side, it, Rate::of(it.codec, other), ssrc))
+                }
+            }
+        }
+        self.audio = audio;
+    }
+
+    fn next_ssrc(&mut self) -> u32 {
+        self.ssrc = self.ssrc.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        self.ssrc
+    }
+
+    /// Whether the peers get each other's audio from the processor, and not directly.
+    pub fn transcodes(&self) -> bool {
+        self.audio.is_transcoded && !self.audio.is_translated()
+    }
+
+    /// Whether a side gets audio or digits of our own, in place of the other side's RTP.
+    pub fn occupies(&self, side: RelaySide) -> bool {
+        let [ingress, egress] = &self.peers;
+        let peer = if side == RelaySide::Ingress { ingress } else { egress };
+        self.plays_to(side) || peer.outbound.as_ref().is_some_and(Outbound::has_keys)
+    }
+
+    fn plays_to(&self, side: RelaySide) -> bool {
+        self.listener == Some(side) || (side == RelaySide::Ingress && self.attachments.has_bot())
+    }
+
+    pub const fn set_listener(&mut self, listener: Option<RelaySide>) {
+        self.listener = listener;
+    }
+
+    /// Takes a decrypted packet of a peer.
+    pub fn receive(&mut self, now: Instant, side: RelaySide, packet: Packet, buffer: &[u8]) {
+        let (transcodes, is_heard, is_listened) =
+            (self.transcodes(), !self.plays_to(side.other()), self.plays_to(side));
+        let Some(header) = packet.header() else {
+            return of(&mut self.peers, side).reports.received_rtcp(now, packet.bytes(buffer));
+        };
+        if !transcodes && !is_listened && self.attachments.is_empty() {
+            return;
+        }
+        let payload = unpadded(packet, buffer);
+        let Processor { audio, peers: [ingress, egress], attachments, packets, events, listener, .. } = self;
+        let (peer, far) = if side == RelaySide::Ingress { (ingress, egress) } else { (egress, ingress) };
+        let Some(format) = audio.of(side) else {
+            return attachments.pass(now, side, &header, payload, packets);
+        };
+        peer.reports.received_rtp(now, &header, format.codec.clock_rate());
+        let mut far = far.outbound.as_mut().filter(|_| transcodes && is_heard);
+        // Tones stay in the audio if both peers use them.
+        let converts_tones =
+            format.digits == DigitMethod::Tones && far.as_ref().is_some_and(|it| !it.takes_tones());
+        let event = format.received_events.iter().find(|it| it.payload == header.payload);
+        let codec =
+            format.received.iter().find(|(payload, _)| *payload == header.payload).map(|(_, codec)| *codec);
+        let mut key = event.and_then(|it| peer.keypad.event(now, &header, payload, it.clock_rate));
+        let mut is_converted = key.is_some();
+        if let Some(decoded) = peer.inbound.decode(&header, payload, codec.filter(|_| event.is_none())) {
+            if is_listened || converts_tones {
+                key = peer.keypad.audio(now, decoded.narrow.samples, format.is_relaxed);
+                is_converted = converts_tones;
+            }
+            if is_heard {
+                attachments.hear(now, side, decoded.narrow, packets);
+            }
+            if let Some(far) = &mut far {
+                far.write(
+                    now,
+                    decoded.narrow,
+                    decoded.wide,
+                    converts_tones && peer.keypad.suspects_tone(),
+                    packets,
+                );
+            }
+        }
+        let Some(key) = key else { return };
+        far.into_iter().filter(|_| is_converted).for_each(|far| far.key(now, key));
+        if key.is_new && *listener == Some(side) {
+            events.push_back((side, Event::Digit(key.key)));
+        }
+        if key.is_new && side == RelaySide::Ingress {
+            attachments.digit(key.key);
+        }
+    }
+
+    /// Takes a packet of the player, which is G.711.
+    pub fn play(&mut self, now: Instant, header: &RtpHeader, payload: &[u8]) {
+        let law = if header.payload == Law::A.payload() { Law::A } else { Law::Mu };
+        if let Some(side) = self.listener {
+            self.say(now, side, &payload.iter().map(|octet| decode(law, *octet)).collect::<Vec<_>>());
+        }
+    }
+
+    fn say(&mut self, now: Instant, side: RelaySide, samples: &[i16]) {
+        let chunk = Chunk { samples, pause: None };
+        self.attachments.hear(now, side.other(), chunk, &mut self.packets);
+        if let Some(outbound) = &mut of(&mut self.peers, side).outbound {
+            outbound.write(now, chunk, None, false, &mut self.packets);
+        }
+    }
+
+    /// Queues a digit for a side. `is_from_peer`: the other side has sent it by SIP INFO.
+    pub fn press(&mut self, now: Instant, to: RelaySide, (key, ms): (char, u16), is_from_peer: bool) {
+        if is_from_peer && to == RelaySide::Egress {
+            self.attachments.digit(key);
+        }
+        let is_sent = !is_from_peer || (self.transcodes() && !self.plays_to(to));
+        if let Some(outbound) = of(&mut self.peers, to).outbound.as_mut().filter(|_| is_sent) {
+            outbound.key(now, keypad::Key { key, ms: ms.into(), is_new: true, is_over: true });
+        }
+    }
+
+    /// Does what is due every 20 ms: digits, a bot's audio, RTCP, and the parts of recordings.
+    pub fn tick(&mut self, now: Instant) {
+        if now.since(self.next_tick) > LATE {
+            self.next_tick = now;
+        }
+        while self.next_tick <= now {
+            self.next_tick += TICK;
+            let spoken =
+                self.attachments.tick(now, self.listener == Some(RelaySide::Ingress), &mut self.packets);
+            spoken.into_iter().for_each(|samples| self.say(now, RelaySide::Ingress, &samples));
+            for side in SIDES {
+                let is_source = self.transcodes() || self.plays_to(side);
+                let Peer { outbound: Some(outbound), reports, .. } = of(&mut self.peers, side) else {
+                    continue;
+                };
+                if let Some((digit, ms)) = outbound.tick(now, &mut self.packets) {
+                    self.events.push_back((side.other(), Event::Info { digit, ms }));
+                }
+                if let Some(bytes) = is_source.then(|| reports.poll(now, outbound.source())).flatten() {
+                    self.packets.push_back(Generated { side, component: Component::Rtcp, to: None, bytes });
+                }
+            }
+        }
+    }
+
+    /// Adds, changes or removes an attachment.
+    pub fn attach(&mut self, now: Instant, number: u16, attachment: Option<&Attachment>) {
+        let ssrcs = [self.next_ssrc(), self.next_ssrc()];
+        self.attachments.set(now, number, attachment, ssrcs);
+    }
+
+    /// The attachments.
+    pub const fn attachments(&mut self) -> &mut Attachments {
+        &mut self.attachments
+    }
+
+    pub fn command(&mut self, number: u16, command: BotCommand) -> bool {
+        self.attachments.command(number, command)
+    }
+
+    pub fn poll_packet(&mut self) -> Option<Generated> {
+        self.packets.pop_front()
+    }
+
+    pub fn poll_output(&mut self) -> Option<(u16, AttachmentOutput)> {
+        self.attachments.poll_output()
+    }
+
+    pub fn poll_event(&mut self) -> Option<(RelaySide, Event)> {
+        self.events
+            .pop_front()
+            .or_else(|| Some((RelaySide::Ingress, Event::Finishing(self.attachments.poll_finished()?))))
+    }
+}
+
+/// The element for a side, of a pair that has the caller's first.
+const fn of<T>([ingress, egress]: &mut [T; 2], side: RelaySide) -> &mut T {
+    match side {
+        RelaySide::Ingress => ingress,
+        RelaySide::Egress => egress,
+    }
+}
+
+/// The payload without its padding (RFC 3550 §5.1).
+fn unpadded(packet: Packet, buffer: &[u8]) -> &[u8] {
+    let payload = packet.payload(buffer);
+    let padding = payload.last().filter(|_| buffer.first().is_some_and(|flags| flags & 0x20 != 0));
+    payload.get(..payload.len().saturating_sub(padding.map_or(0, |it| usize::from(*it)))).unwrap_or_default()
+}
+
+/// The number of samples of 8 kHz in a time.
+fn samples_in(time: Duration) -> u64 {
+    u64::try_from(time.as_micros() / 125).unwrap_or(u64::MAX)
+}
+
+const SIDES: [RelaySide; 2] = [RelaySide::Ingress, RelaySide::Egress];
+const TICK: Duration = Duration::from_millis(20);
+/// The samples of 8 kHz in a tick.
+const FRAME: usize = 160;
+/// After a longer stall, ticks continue from the current time instead of catching up.
+const LATE: Duration = Duration::from_millis(200);

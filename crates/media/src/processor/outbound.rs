@@ -1,0 +1,197 @@
+//! Turns samples and digits into one peer's RTP, in its codec, packet time and DTMF method.
+
+use std::collections::VecDeque;
+
+use codec::{Encoder, Rate, Resampler};
+use env::{AudioCodec, AudioFormat, DigitMethod, EventFormat, RelaySide};
+use machine::Instant;
+
+use super::keypad::Key;
+use super::keys::{KeyStep, Keys};
+use super::source::Source;
+use super::{Chunk, FRAME, Generated};
+use crate::dtmf::converter::event_code;
+use crate::dtmf::tones::tone;
+use crate::packet::Component;
+
+#[derive(Debug)]
+pub(super) struct Outbound {
+    side: RelaySide,
+    format: AudioFormat,
+    rate: Rate,
+    /// Made with the first audio: most peers of a recorded call are sent none.
+    encoder: Option<Encoder>,
+    resampler: Option<Resampler>,
+    /// Samples that do not fill a packet yet.
+    pending: Vec<i16>,
+    source: Source,
+    keys: Keys,
+    /// The timestamp of the event that is being sent.
+    event: u32,
+    /// Whether digits have replaced audio, so that the audio's next pause is not known.
+    is_interrupted: bool,
+}
+
+impl Outbound {
+    pub fn new(now: Instant, side: RelaySide, format: &AudioFormat, rate: Rate, ssrc: u32) -> Outbound {
+        let (encoder, resampler, pending, keys, event, is_interrupted) = Default::default();
+        let source = Source::new(now, ssrc, format.codec.clock_rate());
+        Outbound {
+            side,
+            format: format.clone(),
+            rate,
+            encoder,
+            resampler,
+            pending,
+            source,
+            keys,
+            event,
+            is_interrupted,
+        }
+    }
+
+    /// Applies a new format. Another clock rate needs another SSRC (RFC 7160 §4.1).
+    pub fn update(&mut self, format: &AudioFormat, rate: Rate, ssrc: u32) {
+        if (format.codec, rate) != (self.format.codec, self.rate) {
+            (self.encoder, self.rate) = (None, rate);
+            self.pending.clear();
+        }
+        if format.codec.clock_rate() != self.source.clock_rate() {
+            self.source = Source::new(Instant::ZERO, ssrc, format.codec.clock_rate());
+        }
+        (self.format, self.is_interrupted) = (format.clone(), true);
+    }
+
+    pub const fn source(&self) -> &Source {
+        &self.source
+    }
+
+    pub fn takes_tones(&self) -> bool {
+        self.format.digits == DigitMethod::Tones
+    }
+
+    /// Whether digits are being sent in place of audio.
+    pub fn has_keys(&self) -> bool {
+        !self.keys.is_empty() && self.format.digits != DigitMethod::Info
+    }
+
+    pub fn key(&mut self, now: Instant, key: Key) {
+        self.keys.report(now, key);
+    }
+
+    /// Sends audio. `wide` is the same audio at 16 kHz. `is_muted`: silence is sent in its place.
+    pub fn write(
+        &mut self,
+        now: Instant,
+        chunk: Chunk<'_>,
+        wide: Option<&[i16]>,
+        is_muted: bool,
+        out: &mut VecDeque<Generated>,
+    ) {
+        if self.has_keys() {
+            return;
+        }
+        let is_interrupted = std::mem::take(&mut self.is_interrupted);
+        self.pause(
+            self.source.pause_before(now, Chunk { pause: chunk.pause.filter(|_| !is_interrupted), ..chunk }),
+            out,
+        );
+        let start = self.pending.len();
+        self.append(chunk.samples, wide);
+        if is_muted {
+            self.pending.get_mut(start..).unwrap_or_default().fill(0);
+        }
+        self.flush(now, out);
+    }
+
+    /// Leaves out so many samples of 8 kHz. Silence fills the packet that was begun.
+    fn pause(&mut self, samples: u32, out: &mut VecDeque<Generated>) {
+        let factor = self.rate.per_ms() / 8;
+        let room = if self.pending.is_empty() {
+            0
+        } else {
+            self.packet_samples().saturating_sub(self.pending.len())
+        };
+        let filled = (room / factor).min(samples as usize);
+        self.pending.resize(self.pending.len() + filled * factor, 0);
+        self.send_full(out);
+        self.source.skip(samples - filled as u32);
+    }
+
+    fn append(&mut self, narrow: &[i16], wide: Option<&[i16]>) {
+        match (self.rate, wide) {
+            (Rate::Narrow, _) => self.pending.extend_from_slice(narrow),
+            (Rate::Wide, Some(wide)) => self.pending.extend_from_slice(wide),
+            (Rate::Wide, None) => {
+                self.pending.extend(
+                    self.resampler.get_or_insert_with(|| Resampler::new(Rate::Narrow)).convert(narrow),
+                );
+            }
+        }
+    }
+
+    fn flush(&mut self, now: Instant, out: &mut VecDeque<Generated>) {
+        self.send_full(out);
+        self.source.touch(now);
+    }
+
+    /// The samples of one packet. Opus has frames of 10, 20, 40 and 60 ms for speech (RFC 6716 §2.1.4).
+    fn packet_samples(&self) -> usize {
+        let ms = match (self.format.codec, usize::from(self.format.ptime_ms)) {
+            (AudioCodec::Opus, ms @ 20..) => ms.min(60) / 20 * 20,
+            (_, ms) => ms.clamp(10, 60) / 10 * 10,
+        };
+        ms * self.rate.per_ms()
+    }
+
+    fn send_full(&mut self, out: &mut VecDeque<Generated>) {
+        let length = self.packet_samples();
+        for frame in self.pending.chunks_exact(length) {
+            let encoder = self.encoder.get_or_insert_with(|| Encoder::new(self.format.codec, self.rate));
+            let bytes = self.source.packet(self.format.payload, None, |bytes| encoder.encode(frame, bytes));
+            self.source.advance((length * 8 / self.rate.per_ms()) as u32);
+            out.push_back(Generated { side: self.side, component: Component::Rtp, to: None, bytes });
+        }
+        self.pending.drain(..self.pending.len() / length * length);
+    }
+
+    /// Sends 20 ms of the waiting digits. Gives a digit that is to be sent as SIP INFO, with its duration.
+    pub fn tick(&mut self, now: Instant, out: &mut VecDeque<Generated>) -> Option<(char, u16)> {
+        let step = self.keys.step(now)?;
+        if self.format.digits == DigitMethod::Info {
+            return if let KeyStep::Up { key, ms, repeat: 0 } = step { Some((key, ms as u16)) } else { None };
+        }
+        if matches!(step, KeyStep::Down { step: 0, .. }) {
+            self.pause(self.source.pause_before(now, Chunk { samples: &[], pause: None }), out);
+        }
+        match (self.format.digits, step) {
+            (DigitMethod::Events(format), step) => self.send_event(format, step, out),
+            (_, KeyStep::Down { key, step, .. }) => {
+                let first = step * FRAME as u32;
+                self.append(&(first..first + FRAME as u32).map(|at| tone(key, at)).collect::<Vec<_>>(), None);
+            }
+            (_, KeyStep::Up { .. }) => self.append(&[0; FRAME], None),
+        }
+        self.flush(now, out);
+        self.is_interrupted = true;
+        None
+    }
+
+    fn send_event(&mut self, format: EventFormat, step: KeyStep, out: &mut VecDeque<Generated>) {
+        let is_first = matches!(step, KeyStep::Down { step: 0, .. });
+        if is_first {
+            self.pending.clear();
+            self.event = self.source.timestamp();
+        }
+        let (KeyStep::Down { key, ms, .. } | KeyStep::Up { key, ms, .. }) = step;
+        let [high, low] = u16::try_from(ms * (format.clock_rate / 1_000)).unwrap_or(u16::MAX).to_be_bytes();
+        let event = [event_code(key), u8::from(matches!(step, KeyStep::Up { .. })) << 7 | VOLUME, high, low];
+        let bytes =
+            self.source.packet(format.payload, Some((self.event, is_first)), |bytes| bytes.extend(event));
+        self.source.skip(FRAME as u32);
+        out.push_back(Generated { side: self.side, component: Component::Rtp, to: None, bytes });
+    }
+}
+
+/// -10 dBm0 (RFC 4733 §2.3.4).
+const VOLUME: u8 = 10;

@@ -1,0 +1,158 @@
+//! The part of a session that needs samples: it adds the processor when it is first needed, and links it.
+
+use std::net::SocketAddr;
+
+use env::{Attachment, AttachmentOutput, Audio, BotCommand, RelaySide};
+use machine::Instant;
+
+use super::{EGRESS, INGRESS, PLAYER, PROCESSOR, RelaySession, endpoint_of};
+use crate::endpoint::Endpoint;
+use crate::packet::{Component, Packet, read_rtp};
+use crate::processor::Processor;
+use crate::translation::Translation;
+
+/// A generated packet at the start of a buffer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Transmit {
+    /// The side whose port sends it.
+    pub side: RelaySide,
+    /// Which of that side's ports.
+    pub component: Component,
+    /// The destination.
+    pub to: SocketAddr,
+    /// Its length.
+    pub length: usize,
+}
+
+impl RelaySession {
+    /// Whether the stream decodes or encodes. It then needs [`RelaySession::tick`], and has packets for
+    /// [`RelaySession::poll_transmit`].
+    #[inline]
+    pub fn is_processed(&self) -> bool {
+        self.router.processor(PROCESSOR).is_some()
+    }
+
+    /// Applies the formats of an entry.
+    pub(super) fn set_audio(&mut self, now: Instant, audio: Option<Box<Audio>>) {
+        self.audio = audio;
+        let known = self.audio.as_deref().cloned().unwrap_or(NO_AUDIO);
+        if known.is_translated() {
+            for side in [RelaySide::Ingress, RelaySide::Egress] {
+                let translation =
+                    known.of(side).zip(known.of(side.other())).map(|(from, to)| Translation::new(from, to));
+                self.link_from(side).into_iter().zip(translation).for_each(|(link, it)| link.translate(it));
+            }
+        }
+        let transcodes = known.is_transcoded && known.egress.is_some() && !known.is_translated();
+        match self.router.processor_mut(PROCESSOR) {
+            Some(processor) => processor.update(now, known),
+            None if transcodes => _ = self.processor(now),
+            None => {}
+        }
+        self.relink(now);
+    }
+
+    fn processor(&mut self, now: Instant) -> Option<&mut Processor> {
+        if !self.is_processed() {
+            let audio = self.audio.as_deref().cloned().unwrap_or(NO_AUDIO);
+            self.router.put(PROCESSOR, Endpoint::Processor(Box::new(Processor::new(now, audio))));
+            [INGRESS, EGRESS].into_iter().for_each(|peer| self.router.link(peer, PROCESSOR));
+        }
+        self.router.processor_mut(PROCESSOR)
+    }
+
+    /// Links the player, and pauses the links whose destination gets something else.
+    pub(super) fn relink(&mut self, now: Instant) {
+        let listener = self.playback_side();
+        if listener.and_then(|side| self.audio.as_ref()?.of(side)).is_some_and(|it| it.codec.law().is_none())
+        {
+            self.processor(now);
+        }
+        self.router.unlink(PLAYER);
+        match (self.router.processor_mut(PROCESSOR), listener.map(endpoint_of)) {
+            (Some(processor), _) => {
+                processor.set_listener(listener);
+                self.router.link(PLAYER, PROCESSOR);
+                self.hold_links();
+            }
+            (None, Some(listener)) => {
+                self.router.link(PLAYER, listener);
+                self.router.link(listener, PLAYER);
+            }
+            (None, None) => {}
+        }
+    }
+
+    fn hold_links(&mut self) {
+        for side in [RelaySide::Ingress, RelaySide::Egress] {
+            let Some(processor) = self.router.processor(PROCESSOR) else { return };
+            let (transcodes, is_occupied) = (processor.transcodes(), processor.occupies(side.other()));
+            if let Some(link) = self.link_from(side) {
+                link.set_paused(is_occupied);
+                link.set_cut(transcodes);
+            }
+        }
+    }
+
+    /// Adds or changes the attachment with this number; `None` removes it.
+    pub fn attach(&mut self, now: Instant, number: u16, attachment: Option<&Attachment>) {
+        if attachment.is_some() || self.is_processed() {
+            self.processor(now).into_iter().for_each(|it| it.attach(now, number, attachment));
+            self.relink(now);
+        }
+    }
+
+    /// Removes all attachments. The last parts of recordings are then in [`RelaySession::poll_attached`].
+    pub fn detach_all(&mut self, now: Instant) {
+        self.router.processor_mut(PROCESSOR).into_iter().for_each(|it| it.attachments().clear(now));
+    }
+
+    /// Keeps all audio from recorders, files and listeners, or ends that.
+    pub fn set_paused(&mut self, now: Instant, is_paused: bool) {
+        self.processor(now).into_iter().for_each(|it| it.attachments().set_paused(is_paused));
+        self.relink(now);
+    }
+
+    /// Executes a command of the voice bot with this number. False if its queue is full.
+    pub fn command(&mut self, number: u16, command: BotCommand) -> bool {
+        self.router.processor_mut(PROCESSOR).is_none_or(|it| it.command(number, command))
+    }
+
+    /// Queues a digit of `ms` milliseconds for a side.
+    pub fn send_digit(&mut self, now: Instant, to: RelaySide, digit: char, ms: u16) {
+        self.processor(now).into_iter().for_each(|it| it.press(now, to, (digit, ms), false));
+        self.relink(now);
+    }
+
+    /// Does the processor's periodic work. It is due every 20 ms.
+    pub fn tick(&mut self, now: Instant) {
+        self.router.processor_mut(PROCESSOR).into_iter().for_each(|it| it.tick(now));
+        self.hold_links();
+    }
+
+    /// Writes the next packet that the processor has generated into `buffer`.
+    pub fn poll_transmit(&mut self, now: Instant, buffer: &mut [u8]) -> Option<Transmit> {
+        loop {
+            let generated = self.router.processor_mut(PROCESSOR)?.poll_packet()?;
+            let (side, component, length) = (generated.side, generated.component, generated.bytes.len());
+            let Some(start) = buffer.get_mut(..length) else { continue };
+            start.copy_from_slice(&generated.bytes);
+            let packet =
+                Packet::new(component, read_rtp(start).filter(|_| component == Component::Rtp), length);
+            let sent = generated
+                .to
+                .map(|to| (to, length))
+                .or_else(|| self.router.send(now, endpoint_of(side), packet, buffer));
+            if let Some((to, length)) = sent {
+                return Some(Transmit { side, component, to, length });
+            }
+        }
+    }
+
+    /// The next output for a file or a stream, with its number.
+    pub fn poll_attached(&mut self) -> Option<(u16, AttachmentOutput)> {
+        self.router.processor_mut(PROCESSOR)?.poll_output()
+    }
+}
+
+const NO_AUDIO: Audio = Audio { ingress: None, egress: None, is_transcoded: false, seed: 0 };

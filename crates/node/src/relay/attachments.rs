@@ -1,0 +1,83 @@
+//! Connects the files and streams of relayed sessions to the services that store and send them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+
+use env::{
+    Attachment, AttachmentEvent, AttachmentOutput, AttachmentServices, BotCommand, Consumer, Feedback,
+    RelayEvent, RelayId,
+};
+use media::RelaySession;
+
+use super::{Shared, SharedSession, lock};
+
+/// The open files and streams of all sessions.
+#[derive(Default)]
+pub(super) struct Consumers {
+    pub(super) services: OnceLock<Arc<dyn AttachmentServices>>,
+    open: Mutex<BTreeMap<(RelayId, u16), Box<dyn Consumer>>>,
+}
+
+impl Consumers {
+    /// Opens a file or a stream, unless it is open.
+    pub(super) fn open(
+        shared: &Arc<Shared>,
+        (id, number): (RelayId, u16),
+        session: &SharedSession,
+        attachment: &Attachment,
+    ) {
+        let consumers = &shared.consumers;
+        if matches!(attachment, Attachment::Fork(_)) || lock(&consumers.open).contains_key(&(id, number)) {
+            return;
+        }
+        let feedback =
+            Arc::new(Way { shared: Arc::downgrade(shared), session: Arc::downgrade(session), id, number });
+        match consumers.services.get().and_then(|services| services.open(attachment, feedback.clone())) {
+            Some(consumer) => drop(lock(&consumers.open).insert((id, number), consumer)),
+            None => feedback.report(AttachmentEvent::Failed("unavailable")),
+        }
+    }
+
+    /// Hands over what a session has for its files and streams. `is_mute`: another node may have the call, so it is dropped.
+    pub(super) fn deliver(&self, id: RelayId, session: &mut RelaySession, is_mute: bool) {
+        let outputs: Vec<(u16, AttachmentOutput)> = std::iter::from_fn(|| session.poll_attached()).collect();
+        if outputs.is_empty() || is_mute {
+            return;
+        }
+        let open = lock(&self.open);
+        for (number, output) in outputs {
+            open.get(&(id, number))
+                .into_iter()
+                .zip([output])
+                .for_each(|(consumer, output)| consumer.take(output));
+        }
+    }
+
+    /// Ends the files and streams of a session that have these numbers.
+    pub(super) fn close(&self, id: RelayId, numbers: std::ops::RangeInclusive<u16>) {
+        let range = (id, *numbers.start())..=(id, *numbers.end());
+        let closed: Vec<_> = lock(&self.open).extract_if(range, |_, _| true).collect();
+        drop(closed);
+    }
+}
+
+/// The way from one file or stream back to its session.
+struct Way {
+    shared: Weak<Shared>,
+    session: Weak<Mutex<Option<RelaySession>>>,
+    id: RelayId,
+    number: u16,
+}
+
+impl Feedback for Way {
+    fn command(&self, command: BotCommand) -> bool {
+        let Some(session) = self.session.upgrade() else { return true };
+        lock(&session).as_mut().is_none_or(|session| session.command(self.number, command))
+    }
+
+    fn report(&self, event: AttachmentEvent) {
+        if let Some(shared) = self.shared.upgrade() {
+            lock(&shared.events).push(RelayEvent::Attachment { id: self.id, number: self.number, event });
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Targets that no resource names: those in the answer of a look-up, and in a request of the API.
+
+use crate::delivery::InFlow;
+use crate::party::{Direction, Party};
+use crate::plan::{Plan, Target};
+use crate::reject::Reject;
+use crate::resource::Trunk;
+use crate::resources::Resources;
+use crate::routing::Routing;
+use crate::target::{Host, TargetSpec};
+
+/// A target, and whether a tenant has chosen it.
+#[derive(Clone, Copy, Debug)]
+pub struct Chosen<'a> {
+    /// The target.
+    pub spec: &'a TargetSpec,
+    /// Whether a tenant, or a tenant's web service, has chosen it.
+    pub is_restricted: bool,
+}
+
+impl Chosen<'_> {
+    /// Whether a trunk's call to the number `called` may go there. A carrier is called by `number:` alone, where the gate bills
+    /// it. A tenant chooses among its own trunks, and the flows that it has been given.
+    pub fn is_allowed(self, resources: &Resources, owner: &Trunk, called: &str) -> bool {
+        let gate = resources.gate();
+        let is_given = || {
+            let own = resources
+                .number(called)
+                .filter(|it| it.is_of(&owner.name))
+                .into_iter()
+                .flat_map(|it| &it.delivery);
+            own.chain(&owner.delivery.targets)
+                .chain(&owner.delivery.failover)
+                .any(|it| it.plain() == self.spec.plain())
+        };
+        match self.spec.plain() {
+            TargetSpec::Sip(it) => {
+                !gate.names_gateway(owner, &it.host, it.port.unwrap_or(it.transport().default_port()))
+            }
+            TargetSpec::Srv(domain) => !gate.names_gateway(owner, &Host::Name(domain.clone()), 0),
+            TargetSpec::Trunk { name, .. } => {
+                !self.is_restricted || resources.is_same_customer(owner, name) || is_given()
+            }
+            TargetSpec::Flow(_) => !self.is_restricted || is_given(),
+            _ => true,
+        }
+    }
+
+    /// What it expands to for a call; nothing if it is not allowed.
+    pub fn targets(self, resources: &Resources, call: &InFlow<'_>) -> Vec<Target> {
+        if !resources
+            .trunks
+            .get(call.owner)
+            .is_some_and(|owner| self.is_allowed(resources, owner, call.called))
+        {
+            return Vec::new();
+        }
+        let mut spec = self.spec.clone();
+        spec.url_mut().into_iter().for_each(|url| url.is_restricted = self.is_restricted);
+        call.connected(resources, &[spec])
+    }
+
+    /// The plan of a call that the API sends there for a trunk. A number is called as the trunk would call it; any other target
+    /// as if a call to the trunk's own number were delivered there.
+    ///
+    /// # Errors
+    /// The trunk may not call it, or it leads nowhere.
+    pub fn plan(self, resources: &Resources, party: &Party, routing: Routing<'_>) -> Result<Plan, Reject> {
+        if let TargetSpec::Number(number) = self.spec {
+            return resources.plan_with(party, number, routing);
+        }
+        let owner = party.trunk().and_then(|name| resources.trunks.get(name)).ok_or(Reject::NotIdentified)?;
+        resources.suspensions().check(owner)?;
+        let called = Some(resources.default_caller_id(owner).into_owned()).filter(|it| !it.is_empty());
+        let called = called.unwrap_or_else(|| owner.name.to_string());
+        let call = InFlow {
+            ingress: None,
+            owner: &owner.name,
+            called: &called,
+            is_failover: false,
+            is_before_queue: false,
+            routing,
+        };
+        let targets = self.targets(resources, &call);
+        if targets.is_empty() {
+            return Err(Reject::NoTarget { called });
+        }
+        let (tenant, max_duration, windows) =
+            (owner.tenant.clone(), owner.delivery.max_duration, vec![owner.name.clone()]);
+        Ok(Plan {
+            called,
+            direction: Direction::In,
+            tenant,
+            slots: Vec::new(),
+            windows,
+            targets,
+            emergency: false,
+            max_duration,
+        })
+    }
+}
