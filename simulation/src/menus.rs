@@ -23,6 +23,11 @@ pub fn of(seed: u64) -> bool {
     Rng::from_u64(seed ^ SALT).below(10) == 0
 }
 
+/// Whether the key leads to a voice bot, and from there to a queue for the callees.
+fn has_queue(seed: u64) -> bool {
+    Rng::from_u64(!seed ^ SALT).below(2) == 0
+}
+
 /// Whether a call of such a world is for the menu.
 pub const fn is_taken(number: u32) -> bool {
     number & 1 == 0
@@ -36,14 +41,25 @@ pub fn resources(plan: &Plan) -> Vec<Resource> {
         FlowValue::Table(entries.into_iter().map(|(key, value)| (key.to_owned(), value)).collect())
     };
     let callees = (0..plan.gateways()).map(|place| text(&format!("sip:{}", plan.host_of(place))));
-    let steps = vec![
+    let (callees, has_queue) = (FlowValue::List(callees.collect()), has_queue(plan.seed));
+    let mut steps = vec![
         table(vec![("play", text(FIRST))]),
         table(vec![("play", text(SECOND))]),
         table(vec![(
             "gather",
-            table(vec![("1", FlowValue::List(callees.collect())), ("default", text("next"))]),
+            table(vec![
+                ("1", if has_queue { text("next") } else { callees.clone() }),
+                ("default", text("next")),
+            ]),
         )]),
     ];
+    if has_queue {
+        let queue = table(vec![("targets", callees), ("max_wait", text("4s")), ("retry", text("5s"))]);
+        steps.extend([
+            table(vec![("connect", text("stream:ws://bot.example/"))]),
+            table(vec![("queue", queue)]),
+        ]);
+    }
     let menu = Flow { name: name("menu"), fallout: None, fallout_via: FalloutVia::Trunk, steps };
     let mut desk = Trunk::new(name("desk"));
     desk.settings.access.networks = vec!["10.0.2.0/24".parse().expect("a network")];

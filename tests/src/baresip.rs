@@ -53,6 +53,23 @@ impl Telephone {
         Self { user: user.to_owned(), port, transport, dir, process: None }
     }
 
+    /// Replaces G.711 with the one codec of a baresip module: `opus` or `g722`.
+    ///
+    /// # Panics
+    /// When its configuration can't be written.
+    pub fn has_only(&self, module: &str) {
+        let change = |name: &str, old: &str, new: &str| {
+            let text = fs::read_to_string(self.dir.join(name)).expect("the telephone's configuration");
+            fs::write(self.dir.join(name), text.replace(old, new)).expect("the telephone's configuration");
+        };
+        change("accounts", ";audio_codecs=PCMA,PCMU", "");
+        change(
+            "config",
+            "module g711.so",
+            &format!("opus_stereo no\nopus_sprop_stereo no\nmodule {module}.so"),
+        );
+    }
+
     /// The file that it plays.
     pub fn played(&self) -> PathBuf {
         self.dir.join("played.wav")

@@ -26,11 +26,25 @@ pub fn get(address: SocketAddr, path: &str) -> io::Result<Answer> {
 /// # Errors
 /// When the node is unreachable or the response is not HTTP.
 pub fn request(address: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<Answer> {
+    request_with(address, method, path, "", body)
+}
+
+/// The same with further header lines, each ending in CRLF.
+///
+/// # Errors
+/// When the node is unreachable or the response is not HTTP.
+pub fn request_with(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    lines: &str,
+    body: &str,
+) -> io::Result<Answer> {
     let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
     stream.set_read_timeout(Some(PATIENCE))?;
     stream.set_write_timeout(Some(PATIENCE))?;
     let head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
+        "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n{lines}Content-Length: {}\r\n\r\n",
         body.len()
     );
     stream.write_all(head.as_bytes())?;

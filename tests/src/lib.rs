@@ -16,6 +16,7 @@
 //! Absent by design: anything that a product crate could use. Nothing depends on this crate.
 
 pub mod baresip;
+pub mod bot;
 pub mod carrier;
 pub mod certificate;
 pub mod collector;

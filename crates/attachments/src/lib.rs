@@ -41,7 +41,7 @@ impl AttachmentServices for Services {
     fn open(&self, attachment: &Attachment, feedback: Arc<dyn Feedback>) -> Option<Box<dyn Consumer>> {
         match attachment {
             Attachment::Stream(stream) => Some(self.streams.open(stream.clone(), feedback)),
-            Attachment::File(file) => upload::open(self.recordings.as_ref()?, file, feedback),
+            Attachment::Recording(file) => upload::open(self.recordings.as_ref()?, file, feedback),
             Attachment::Fork(_) => None,
         }
     }

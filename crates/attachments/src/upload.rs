@@ -49,6 +49,9 @@ impl Upload {
         let earlier = || Part::all(self.recordings.store(), &self.file.name).unwrap_or_default();
         let mut end =
             if self.file.offset.is_zero() { 0 } else { earlier().iter().map(Part::end).max().unwrap_or(0) };
+        // If this node's clock is behind, its parts are moved, so that they replace no audio and the gap is reported.
+        let first = u64::try_from(self.file.offset.as_micros() / 125).unwrap_or(0);
+        let shift = if end == 0 { 0 } else { (end + 2 * GAP_MIN).saturating_sub(first) };
         let mut next = parts.recv().ok();
         while let Some(AttachmentOutput::Part { offset, mut samples }) = next {
             // What has piled up goes in one piece.
@@ -63,7 +66,7 @@ impl Upload {
                 }
             };
             let bytes: Vec<u8> = samples.iter().flat_map(|it| it.to_le_bytes()).collect();
-            let frames = (bytes.len() / FRAME_BYTES) as u64;
+            let (offset, frames) = (offset + shift, (bytes.len() / FRAME_BYTES) as u64);
             if frames > 0 && self.put(&format!("{}{offset:012}-{frames}", folder_of(&self.file.name)), &bytes)
             {
                 if offset > end + GAP_MIN {

@@ -658,6 +658,12 @@ pub struct PlanArgs {
     /// Cores of each node
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=1_024))]
     pub cores: u64,
+    /// Percentage of the calls that are transcoded from or to G.722 or Opus
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub transcoded: u64,
+    /// Percentage of the calls that are recorded to files
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub recorded: u64,
     /// Output format
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub output: Format,

@@ -11,6 +11,12 @@ use crate::output;
 /// which is nothing beside that.
 const CALLS_PER_CORE: u64 = 500;
 
+/// The same for calls with G.722 or Opus: the default of `media.transcoded_calls` for each relay thread.
+const TRANSCODED_PER_CORE: u64 = 50;
+
+/// A recording on its way to the storage, and as WAV: two channels of 16 bits at 8 kHz.
+const RECORDED_KBIT: u64 = 2 * 16 * 8;
+
 /// RTP and RTCP on each of a call's two legs.
 const PORTS_PER_CALL: u64 = 4;
 
@@ -19,7 +25,7 @@ const BITS_PER_LEG: u64 = (160 + 12 + 8 + 20 + 18) * 8 * 50;
 
 /// `banyan plan`.
 pub fn plan(args: &PlanArgs) -> Result {
-    let plan = Plan::of(channels(&args.expected), args.cores);
+    let plan = Plan::of(channels(&args.expected), args.cores).with(args.transcoded, args.recorded);
     match args.output {
         Format::Table => output::say(&plan.table()),
         format => output::item(&plan.json(&args.expected), format, &[])?,
@@ -48,6 +54,10 @@ struct Plan {
     ports: u64,
     /// In each direction, at all nodes together.
     kbit_per_second: u64,
+    /// The calls at once that are transcoded.
+    transcoded: u64,
+    /// And those that are recorded.
+    recorded: u64,
 }
 
 impl Plan {
@@ -61,7 +71,38 @@ impl Plan {
             cores,
             ports: channels.min(each) * PORTS_PER_CALL,
             kbit_per_second: (channels * 2 * BITS_PER_LEG).div_ceil(1_000),
+            transcoded: 0,
+            recorded: 0,
         }
+    }
+
+    /// Adds the work of these percentages of the calls.
+    fn with(self, transcoded: u64, recorded: u64) -> Self {
+        let [transcoded, recorded] = [transcoded, recorded].map(|it| (self.channels * it).div_ceil(100));
+        let load = self.channels + transcoded * (CALLS_PER_CORE / TRANSCODED_PER_CORE - 1);
+        Self { nodes: Plan::of(load, self.cores).nodes, transcoded, recorded, ..self }
+    }
+
+    /// The lines about transcoding and recording.
+    fn services(&self) -> String {
+        let Self { transcoded, recorded, nodes, .. } = self;
+        let (each, megabits) = (transcoded.div_ceil(nodes - 1), (recorded * RECORDED_KBIT).div_ceil(1_000));
+        let gigabytes = (recorded * RECORDED_KBIT * 3_600).div_ceil(8_000_000);
+        let lines = [
+            (
+                transcoded,
+                format!(
+                    "transcoded {transcoded:>7}  calls at once: [media] transcoded_calls = {each} at each node\n"
+                ),
+            ),
+            (
+                recorded,
+                format!(
+                    "recorded   {recorded:>7}  calls at once: {megabits} Mbit/s to the storage, {gigabytes} GB of WAV in a full hour\n"
+                ),
+            ),
+        ];
+        lines.into_iter().filter(|(calls, _)| **calls > 0).map(|(_, line)| line).collect()
     }
 
     fn json(&self, expected: &Expected) -> serde_json::Value {
@@ -71,6 +112,9 @@ impl Plan {
             "cores": self.cores,
             "ports": self.ports,
             "kbit_per_second": self.kbit_per_second,
+            "transcoded": self.transcoded,
+            "recorded": self.recorded,
+            "recording_kbit_per_second": self.recorded * RECORDED_KBIT,
         });
         let asked = [
             ("calls_per_week", expected.calls_per_week),
@@ -84,8 +128,8 @@ impl Plan {
     }
 
     fn table(&self) -> String {
-        let Self { channels, nodes, cores, ports, kbit_per_second } = self;
-        let first = 10_000;
+        let Self { channels, nodes, cores, ports, kbit_per_second, .. } = self;
+        let (first, services) = (10_000, self.services());
         let last = first + ports - 1;
         let megabits = kbit_per_second.div_ceil(1_000);
         let (each, mostly) =
@@ -95,7 +139,7 @@ impl Plan {
              nodes      {nodes:>7}  one may die, and the others carry every call\n\
              cores      {cores:>7}  in each node\n\
              ports      {ports:>7}  UDP at each node, four a call: [media] ports = \"{first}-{last}\", open in the firewall\n\
-             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{mostly}"
+             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{mostly}"
         )
     }
 }
@@ -115,7 +159,9 @@ mod tests {
     fn planned(words: &[&str]) -> serde_json::Value {
         let cli = Cli::try_parse_from([&["banyan", "plan"], words].concat()).expect("it is a plan");
         let Command::Plan(args) = cli.command else { panic!("it is a plan") };
-        Plan::of(channels(&args.expected), args.cores).json(&args.expected)
+        Plan::of(channels(&args.expected), args.cores)
+            .with(args.transcoded, args.recorded)
+            .json(&args.expected)
     }
 
     #[test]
@@ -136,6 +182,13 @@ mod tests {
         let plan = Plan::of(3_000, 2);
         assert_eq!((plan.nodes, plan.ports), (4, 4_000));
         assert_eq!(Plan::of(3_000, 8).nodes, 3);
+    }
+
+    #[test]
+    fn transcoding_needs_nodes_and_recording_needs_storage() {
+        // 500 plain calls and 500 that count ten times are 5,500: six nodes of 1,000, and a spare. 200 times 256 kbit/s.
+        let plan = planned(&["--calls", "1000", "--transcoded", "50", "--recorded", "20"]);
+        assert_eq!((&plan["nodes"], &plan["recording_kbit_per_second"]), (&7.into(), &51_200.into()));
     }
 
     #[test]

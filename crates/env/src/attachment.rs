@@ -15,7 +15,7 @@ pub enum Attachment {
     /// RTP to a recorder: the caller's track, then the other. A track that the recorder does not take is `None`.
     Fork([Option<ForkTrack>; 2]),
     /// A recording.
-    File(FileRecording),
+    Recording(FileRecording),
     /// A WebSocket in the Media Streams format.
     Stream(MediaStream),
 }

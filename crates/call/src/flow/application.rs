@@ -264,10 +264,10 @@ impl Runner<'_> {
                 self.cx.set_timer(CallTimer::Digits, patience);
             }
             Act::Connect(connect) => {
-                return self.dial(
-                    self.in_flow(self.app.ivr.has_queue()).connected(self.cx.resources(), &connect.targets),
-                    connect.ring,
-                );
+                // A queue overflows because its trunk is full, so the overflow counts as a failover.
+                let mut call = self.in_flow(self.app.ivr.has_queue());
+                call.is_failover |= self.app.ivr.is_at_queue();
+                return self.dial(call.connected(self.cx.resources(), &connect.targets), connect.ring);
             }
             Act::Fallout => {
                 let flow = self.cx.resources().flows.get(&self.app.ivr.state.flow);

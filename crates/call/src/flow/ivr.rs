@@ -83,6 +83,11 @@ impl Ivr {
         self.steps.iter().any(|step| matches!(step, Step::Queue(_)))
     }
 
+    /// Whether the current step is a queue.
+    pub fn is_at_queue(&self) -> bool {
+        matches!(self.steps.get(usize::from(self.state.step)), Some(Step::Queue(_)))
+    }
+
     /// The caller leaves its queue, for these targets or else for the next step.
     pub fn leave_queue(&mut self, overflow: Option<Connect>) -> Act {
         self.state.queue = None;

@@ -99,13 +99,18 @@ impl Media {
             }
             cx.relay(RelayChange::Set(index, Box::new(entry)));
         }
+        self.note_transcoding(cx, transcodes);
+        self.record_latches(cx);
+    }
+
+    /// Keeps the result of a completed offer and answer.
+    fn note_transcoding(&mut self, cx: &mut Scope, transcodes: bool) {
         if self.offers().is_none() {
             self.is_recoding = transcodes;
             if transcodes {
                 cx.note("transcoded");
             }
         }
-        self.record_latches(cx);
     }
 
     /// The ports that the record has, or others where this home does not have them. Gives whether they are others.

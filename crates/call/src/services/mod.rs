@@ -69,7 +69,12 @@ impl Services {
     }
 
     pub fn restore(cx: &Scope, media: &Media, record: &ServiceRecord, time: ClusterTime) -> Box<Services> {
-        Services::of(cx, media, record.clone(), time.since(record.began))
+        // Cluster time stands still without a leader, and so lacks the outage. The wall clock has it, unless it was set.
+        let by_log = time.since(record.began);
+        let by_wall =
+            Duration::from_millis(u64::try_from(cx.wall().0.saturating_sub(record.began_at.0)).unwrap_or(0));
+        let is_plausible = (by_log..by_log + Duration::from_secs(300)).contains(&by_wall);
+        Services::of(cx, media, record.clone(), if is_plausible { by_wall } else { by_log })
     }
 
     fn of(cx: &Scope, media: &Media, record: ServiceRecord, passed: Duration) -> Box<Services> {
@@ -194,7 +199,10 @@ impl Serving<'_> {
     fn attach_file(&mut self, file: &RecordedFile) {
         let offset =
             Duration::from_millis(millis(self.state.passed(self.cx.now())).saturating_sub(file.began_ms));
-        self.attach(file.number, Some(Attachment::File(FileRecording { name: file.name.clone(), offset })));
+        self.attach(
+            file.number,
+            Some(Attachment::Recording(FileRecording { name: file.name.clone(), offset })),
+        );
     }
 
     fn attach_listener(&mut self, listener: &Listener) {

@@ -166,11 +166,8 @@ fn examine(
         facts.presented = Some(Facts::WITHHELD.to_owned());
     }
     check_charge_number(resources, &arrival.party, facts);
-    if let Some(trunk) =
-        arrival.party.trunk().and_then(|name| resources.trunks.get(name)).filter(|_| voucher.is_some())
-    {
-        facts.charge_number =
-            Some(resources.default_caller_id(trunk).into_owned()).filter(|it| !it.is_empty());
+    if voucher.is_some() {
+        charge_to_trunk(resources, &arrival.party, facts);
     }
     warn_of_missing_payer(settings, &caller.number, facts);
     check_session(message, settings.filter(|_| voucher.is_none()))?;
@@ -178,6 +175,14 @@ fn examine(
     facts.warnings.extend(region::keep_to(context, &arrival.party, &mut plan, streams > 0)?);
     let ranges = ranges(resources, &arrival.party, plan.targets.first().map(|target| &target.party));
     Ok(Examined { plan, caller, streams, ranges })
+}
+
+/// A call that the cluster makes for a trunk is charged to that trunk's number.
+fn charge_to_trunk(resources: &trunk::Resources, party: &trunk::Party, facts: &mut Facts) {
+    if let Some(trunk) = party.trunk().and_then(|name| resources.trunks.get(name)) {
+        facts.charge_number =
+            Some(resources.default_caller_id(trunk).into_owned()).filter(|it| !it.is_empty());
+    }
 }
 
 fn warn_of_missing_payer(settings: Option<&trunk::Settings>, caller_id: &str, facts: &mut Facts) {

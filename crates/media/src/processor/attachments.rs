@@ -66,7 +66,7 @@ impl Attachments {
                 Attached::Forks(forks)
             }
             (Some(_), Some(known)) => known,
-            (Some(Attachment::File(file)), None) => Attached::Tape(Tape::new(now, file.offset)),
+            (Some(Attachment::Recording(file)), None) => Attached::Tape(Tape::new(now, file.offset)),
             (Some(Attachment::Stream(stream)), None) => Attached::Stream(Box::new(Stream::new(now, stream))),
         };
         self.all.push((number, attached));

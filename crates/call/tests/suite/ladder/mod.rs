@@ -139,6 +139,10 @@ pub struct World {
     pub sought: Vec<(Arc<str>, trunk::Wanted)>,
     /// The playbacks to the caller.
     pub speeches: Vec<Option<env::Speech>>,
+    /// What web services were asked.
+    pub questions: Vec<call::Question>,
+    /// The number of changes to the files and streams of the call.
+    pub attached: usize,
 }
 
 /// No account is registered, and every node supports IVR flows.
@@ -369,6 +373,8 @@ impl World {
             free: vec![true; 8],
             sought: Vec::new(),
             speeches: Vec::new(),
+            questions: Vec::new(),
+            attached: 0,
         };
         world.pump();
         world
@@ -547,8 +553,9 @@ impl World {
                 Output::Relay(call::RelayChange::SendDigit(index, side, digit, _)) => {
                     self.relay.push(format!("{index} send {side:?} {digit}"))
                 }
-                Output::Relay(call::RelayChange::Attach(..) | call::RelayChange::Pause(..)) => {}
-                Output::Locate { .. } | Output::Ask { .. } => {}
+                Output::Relay(call::RelayChange::Attach(..)) => self.attached += 1,
+                Output::Relay(call::RelayChange::Pause(..)) | Output::Locate { .. } => {}
+                Output::Ask(question) => self.questions.push(*question),
                 Output::LocatePeer { name, wanted, .. } => self.sought.push((name, wanted)),
             }
         }

@@ -6,6 +6,7 @@
 mod access;
 mod at_node;
 mod billing;
+mod contact_centre;
 mod customers;
 mod delivery;
 mod forwarding;
@@ -82,8 +83,9 @@ impl Table {
 }
 
 /// The tables of each file in this folder.
-const ALL: [fn() -> Vec<Table>; 15] = [
+const ALL: [fn() -> Vec<Table>; 16] = [
     access::tables,
+    contact_centre::tables,
     customers::tables,
     billing::tables,
     numbers::tables,

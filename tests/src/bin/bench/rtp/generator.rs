@@ -12,6 +12,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::time::{ClockId, clock_gettime};
 use syscall::RecvBatch;
 
+use super::voice::Voice;
+
 /// The callers' address.
 pub const INGRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(127, 50, 0, 4)), 6000);
 /// The callees' address.
@@ -83,7 +85,8 @@ pub fn main(words: &[&str]) -> io::Result<()> {
             target.extend(ends.next());
         }
     }
-    let report = Generator::open(targets)?.run(duration_ms * 1_000_000)?;
+    let report = Generator::open(targets, words.get(1).and_then(|it| env::AudioCodec::from_name(it)))?
+        .run(duration_ms * 1_000_000)?;
     println!("{}", report.write());
     Ok(())
 }
@@ -94,14 +97,16 @@ struct Generator {
     /// The destination of each caller and of each callee.
     targets: [Vec<SocketAddr>; 2],
     batch: RecvBatch,
-    packets: Vec<[u8; PACKET]>,
+    packets: Vec<Vec<u8>>,
+    /// Of the callers and the callees, in transcoded calls. Their packets carry no time.
+    voices: Option<[Voice; 2]>,
     /// Arrivals by microsecond.
     histogram: Vec<u64>,
     report: Report,
 }
 
 impl Generator {
-    fn open(targets: [Vec<SocketAddr>; 2]) -> io::Result<Generator> {
+    fn open(targets: [Vec<SocketAddr>; 2], codec: Option<env::AudioCodec>) -> io::Result<Generator> {
         let sockets = [UdpSocket::bind(INGRESS)?, UdpSocket::bind(EGRESS)?];
         for socket in &sockets {
             syscall::set_receive_buffer(socket.as_fd(), 64 << 20)?;
@@ -110,7 +115,8 @@ impl Generator {
             sockets,
             targets,
             batch: RecvBatch::new(64, 2048),
-            packets: vec![[0; PACKET]; BATCH],
+            packets: vec![Vec::new(); BATCH],
+            voices: codec.map(|it| [it, env::AudioCodec::Pcma].map(Voice::new)),
             histogram: vec![0; 2_000_001],
             report: Report::default(),
         })
@@ -161,6 +167,9 @@ impl Generator {
             let Some(targets) = self.targets.get(side) else { continue };
             for (i, packet) in (k..k + count).zip(&mut self.packets) {
                 fill(packet, i % calls, i / calls, side as u32, sent_at);
+                if let Some(voice) = self.voices.as_ref().and_then(|it| it.get(side)) {
+                    voice.write(packet, i / calls);
+                }
             }
             let datagrams = (k..k + count).zip(&self.packets).filter_map(|(i, packet)| {
                 targets.get((i % calls) as usize).map(|target| (*target, &packet[..]))
@@ -179,7 +188,10 @@ impl Generator {
             while syscall::recv_batch(socket.as_fd(), &mut self.batch).is_ok() {
                 let now = now_ns();
                 for (_, packet) in self.batch.iter() {
-                    let Some(sent_at) = read(packet) else { continue };
+                    let Some(sent_at) = self.voices.as_ref().map_or_else(|| read(packet), |_| Some(now))
+                    else {
+                        continue;
+                    };
                     if counted.contains(&sent_at) {
                         self.report.received += 1;
                         let us = (now.saturating_sub(sent_at) / 1000).min(2_000_000) as usize;
@@ -218,8 +230,9 @@ impl Generator {
 }
 
 /// Writes one G.711 packet; its payload begins with our mark, the call and the time.
-fn fill(packet: &mut [u8; PACKET], call: u64, frame: u64, side: u32, sent_at: u64) {
-    let [b0, b1, s0, s1, rest @ ..] = packet;
+fn fill(packet: &mut Vec<u8>, call: u64, frame: u64, side: u32, sent_at: u64) {
+    packet.resize(PACKET, 0);
+    let [b0, b1, s0, s1, rest @ ..] = packet.as_mut_slice() else { return };
     let sequence = (frame as u16).to_be_bytes();
     (*b0, *b1, *s0, *s1) = (0x80, 8, sequence[0], sequence[1]);
     let fields =

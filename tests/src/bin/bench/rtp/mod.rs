@@ -6,11 +6,14 @@
 //!
 //! With `--srtp` each packet passes the relay twice: one entry secures it (AES in counter mode, 80 bits of tag), the next
 //! opens it. So the generator needs no keys, and a packet that comes back in clear proves the keys right.
+//!
+//! With `--transcode CODEC` the callers have that codec and the callees PCMA. Latency is not measured then.
 
 pub mod generator;
 mod ng;
 mod party;
 pub mod relay;
+mod voice;
 
 use std::fmt;
 use std::io;
@@ -32,11 +35,19 @@ pub struct Options {
     pub duration: Duration,
     /// Whether packets are encrypted and decrypted in transit.
     pub srtp: bool,
+    /// The callers' codec, if it is converted to PCMA.
+    pub transcode: Option<env::AudioCodec>,
 }
 
 impl Default for Options {
     fn default() -> Options {
-        Options { calls: vec![200, 500], rounds: 3, duration: Duration::from_secs(5), srtp: false }
+        Options {
+            calls: vec![200, 500],
+            rounds: 3,
+            duration: Duration::from_secs(5),
+            srtp: false,
+            transcode: None,
+        }
     }
 }
 
@@ -76,8 +87,13 @@ impl fmt::Display for Comparison {
         for (name, it) in [("rtpengine", &self.rtpengine), ("banyan", &self.banyan)] {
             writeln!(
                 f,
-                "{name:<10} {:>5} calls {:>7.2} CPU s per million packets  loss {:.4} %  latency p50 {} us  p99 {} us",
-                it.calls, it.cpu_s_per_million, it.loss_percent, it.p50_us, it.p99_us
+                "{name:<10} {:>5} calls {:>7.2} CPU s per million packets  {:>5.0} calls a core  loss {:.4} %  latency p50 {} us  p99 {} us",
+                it.calls,
+                it.cpu_s_per_million,
+                10_000.0 / it.cpu_s_per_million,
+                it.loss_percent,
+                it.p50_us,
+                it.p99_us
             )?;
         }
         write!(f, "ratio {:.2}", self.ratio())
@@ -97,11 +113,17 @@ impl Options {
             let value = words.next().copied().unwrap_or_default();
             let numbers: Vec<usize> = value.split(',').filter_map(|number| number.parse().ok()).collect();
             match (*word, numbers.as_slice()) {
+                ("--transcode", _) if env::AudioCodec::from_name(value).is_some() => {
+                    options.transcode = env::AudioCodec::from_name(value);
+                }
                 ("--calls", [_, ..]) => options.calls = numbers,
                 ("--rounds", [rounds]) => options.rounds = (*rounds).max(1),
                 ("--seconds", [seconds]) => options.duration = Duration::from_secs(*seconds as u64),
                 _ => return Err(BenchError::Usage(format!("rtp: what is {word} {value}?"))),
             }
+        }
+        if options.srtp && options.transcode.is_some() {
+            return Err(BenchError::Usage("rtp: give either --srtp or --transcode".to_owned()));
         }
         Ok(options)
     }
@@ -125,10 +147,10 @@ pub fn role(result: io::Result<()>) -> Result<(), BenchError> {
 fn compare(calls: usize, options: &Options) -> io::Result<Comparison> {
     let (mut theirs, mut ours) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds.max(1) {
-        let (engine, ports) = ng::start(calls, options.srtp)?;
+        let (engine, ports) = ng::start(calls, options.srtp, options.transcode)?;
         theirs.push(measure(&engine, calls, &ports, options)?);
         engine.stop();
-        let (relay, ports) = relay::start(calls, options.srtp)?;
+        let (relay, ports) = relay::start(calls, options.srtp, options.transcode)?;
         ours.push(measure(&relay, calls, &ports, options)?);
         relay.stop();
     }
@@ -138,7 +160,11 @@ fn compare(calls: usize, options: &Options) -> io::Result<Comparison> {
 /// Drives one relay and takes its CPU time meanwhile.
 fn measure(sut: &Party, calls: usize, ports: &str, options: &Options) -> io::Result<Figures> {
     let before = sut.cpu()?;
-    let words = ["rtp-generate", &options.duration.as_millis().to_string()];
+    let words = [
+        "rtp-generate",
+        &options.duration.as_millis().to_string(),
+        options.transcode.map_or("", env::AudioCodec::name),
+    ];
     let mut generator = Party::this(&words, system::GENERATOR_CORE)?;
     generator.say(ports)?;
     let report = Report::read(&generator.read_all()?)?;

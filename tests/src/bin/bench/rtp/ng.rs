@@ -13,7 +13,7 @@ const CONTROL: &str = "127.50.0.1:2223";
 
 /// Starts rtpengine with `calls` calls between the generator's two ends; returns the generator's targets. With `srtp`,
 /// each call is two chained sessions with SRTP between them.
-pub fn start(calls: usize, srtp: bool) -> io::Result<(Party, String)> {
+pub fn start(calls: usize, srtp: bool, codec: Option<env::AudioCodec>) -> io::Result<(Party, String)> {
     syscall::raise_open_files(20_000)?;
     let arguments = [
         "--foreground",
@@ -34,7 +34,8 @@ pub fn start(calls: usize, srtp: bool) -> io::Result<(Party, String)> {
     let mut targets = String::new();
     for call in 0..calls {
         let (id, next) = (format!("bench-{call}"), format!("bench-{call}-next"));
-        let (offer, answer) = (sdp_of(INGRESS), sdp_of(EGRESS));
+        let (offer, answer) =
+            (sdp_of(INGRESS, codec.unwrap_or(env::AudioCodec::Pcma)), sdp_of(EGRESS, env::AudioCodec::Pcma));
         // The caller sends to the address in the answer, the callee to the one in the offer.
         let (offered, answered) = if srtp {
             let secured = with_suite(&control.ask(&id, "offer", "RTP/SAVP", &offer)?);
@@ -77,13 +78,15 @@ impl Control {
 
     /// Sends an offer or an answer, an offer for this profile; gives what rtpengine makes of it for the other side.
     fn ask(&mut self, call: &str, command: &str, profile: &str, sdp: &str) -> io::Result<String> {
+        let is_transcoded = command == "offer" && !sdp.contains("PCMA");
+        let codec = if is_transcoded { text("codec-transcode-PCMA") } else { String::new() };
         // Bencode wants the keys in order.
         let mut fields = vec![
             ("DTLS", text("off")),
             ("ICE", text("remove")),
             ("call-id", text(call)),
             ("command", text(command)),
-            ("flags", format!("l{}{}e", text("trust-address"), text("asymmetric"))),
+            ("flags", format!("l{}{}{codec}e", text("trust-address"), text("asymmetric"))),
             ("from-tag", text("f")),
             ("replace", format!("l{}{}e", text("origin"), text("session-connection"))),
             ("sdp", text(sdp)),
@@ -122,12 +125,14 @@ fn text(value: &str) -> String {
     format!("{}:{value}", value.len())
 }
 
-/// G.711 at this end.
-fn sdp_of(end: SocketAddr) -> String {
+/// One codec at this end.
+fn sdp_of(end: SocketAddr, codec: env::AudioCodec) -> String {
+    let (payload, name, rate) = (super::voice::payload_type(codec), codec.name(), codec.clock_rate());
+    let channels = if codec == env::AudioCodec::Opus { "/2" } else { "" };
     let (ip, port) = (end.ip(), end.port());
     format!(
         "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\n\
-         m=audio {port} RTP/AVP 8\r\na=rtpmap:8 PCMA/8000\r\na=ptime:20\r\n"
+         m=audio {port} RTP/AVP {payload}\r\na=rtpmap:{payload} {name}/{rate}{channels}\r\na=ptime:20\r\n"
     )
 }
 

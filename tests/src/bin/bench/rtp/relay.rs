@@ -19,9 +19,9 @@ const ADDRESS: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 50, 0, 6));
 const FIRST_PORT: usize = 10_000;
 
 /// Starts the relay with `calls` entries, with `srtp` two in a row for each; gives the generator's targets.
-pub fn start(calls: usize, srtp: bool) -> io::Result<(Party, String)> {
-    let mut party =
-        Party::this(&["rtp-relay", &calls.to_string(), if srtp { "srtp" } else { "rtp" }], SUBJECT_CORE)?;
+pub fn start(calls: usize, srtp: bool, codec: Option<env::AudioCodec>) -> io::Result<(Party, String)> {
+    let kind = codec.map_or(if srtp { "srtp" } else { "rtp" }, env::AudioCodec::name);
+    let mut party = Party::this(&["rtp-relay", &calls.to_string(), kind], SUBJECT_CORE)?;
     let ports = party.read_block()?;
     Ok((party, ports))
 }
@@ -30,6 +30,10 @@ pub fn start(calls: usize, srtp: bool) -> io::Result<(Party, String)> {
 pub fn main(words: &[&str]) -> io::Result<()> {
     let calls: usize = words.first().and_then(|n| n.parse().ok()).unwrap_or(1);
     let srtp = words.get(1) == Some(&"srtp");
+    let audio = words.get(1).and_then(|it| env::AudioCodec::from_name(it)).map(|codec| {
+        let [ingress, egress] = [codec, env::AudioCodec::Pcma].map(|it| Some(super::voice::format(it)));
+        env::Audio { ingress, egress, is_transcoded: true, seed: 1 }.into()
+    });
     syscall::raise_open_files(calls as u64 * 8 + 100)?;
     let relay = SocketRelay::start(1, Arc::new(Monotonic))?;
     let mut targets = String::new();
@@ -48,7 +52,8 @@ pub fn main(words: &[&str]) -> io::Result<()> {
             relay.install(RelayId(id), entry(first))?;
             relay.install(RelayId(id + 1), entry(second))?;
         } else {
-            relay.install(RelayId(id), entry([side(ingress, INGRESS, None), side(egress, EGRESS, None)]))?;
+            let plain = entry([side(ingress, INGRESS, None), side(egress, EGRESS, None)]);
+            relay.install(RelayId(id), RelayEntry { audio: audio.clone(), ..plain })?;
         }
         // Writing into a string does not fail.
         let _ = writeln!(targets, "{ingress} {egress}");

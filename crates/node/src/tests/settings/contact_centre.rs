@@ -1,0 +1,83 @@
+//! Settings for transcoding, look-ups and recording.
+
+use super::Table;
+use super::ladder::{CALLER, World, from_caller, picked_up, response};
+use super::pure::{CALLED, CARRIERS, IT, asked, formats, from_it, to_it};
+
+pub(super) fn tables() -> Vec<Table> {
+    vec![transcoding(), lookups(), recording()]
+}
+
+fn transcoding() -> Table {
+    Table::new("[trunk.media]").key("transcode", [("'auto'", "9 101"), ("'never'", "488")], |it| {
+        let mut w = to_it(&format!("{CALLED}{it}codecs = ['G722']\n"), "");
+        w.commit_all();
+        if w.take("SIP/2.0 488").is_empty() { formats(&asked(&mut w).body()) } else { "488".to_owned() }
+    })
+}
+
+fn lookups() -> Table {
+    let ask = |it: &str| {
+        let mut w = to_it(
+            &format!("[[trunk]]\nname = 'it'\n{it}targets = ['lookup:https://crm.example/route']\n"),
+            "",
+        );
+        w.commit_all();
+        w.questions.pop().expect("the service is asked")
+    };
+    Table::new("[trunk.delivery]")
+        .key("lookup_timeout", [("'2s'", "2s"), ("'5s'", "5s")], move |it| format!("{:?}", ask(it).timeout))
+        .key("lookup_key", [("1", "first key: true"), ("2", "first key: false")], move |it| {
+            format!("first key: {}", ask(it).signature == ask("[trunk.delivery]\nlookup_key = 1\n").signature)
+        })
+}
+
+fn connect(w: &mut World) {
+    let (_, ok) = picked_up(w);
+    w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
+}
+
+fn answered(it: &str) -> World {
+    let mut w = from_it(&format!("{IT}{it}{CARRIERS}"), "");
+    connect(&mut w);
+    w.commit_all();
+    w
+}
+
+fn recorders(it: &str) -> String {
+    let invites = answered(it).take("INVITE");
+    invites.iter().map(|it| it.to.ip().to_string()).collect::<Vec<_>>().join(" ")
+}
+
+fn recording() -> Table {
+    Table::new("[trunk.recording]")
+        .key("siprec", [("[]", ""), ("['sip:203.0.113.7']", "203.0.113.7")], recorders)
+        .key("siprec_mode", [("'fallback'", "203.0.113.7"), ("'all'", "203.0.113.7 203.0.113.8")], |it| {
+            recorders(&format!("{it}siprec = ['sip:203.0.113.7', 'sip:203.0.113.8']\n"))
+        })
+        .key("siprec_srtp", [("true", "2 keys"), ("false", "0 keys")], |it| {
+            let resources =
+                super::pure::resources(&format!("{IT}{it}siprec = ['sips:203.0.113.7']\n{CARRIERS}"));
+            let over = [trunk::Transport::Udp, trunk::Transport::Tls];
+            let mut w = World::begun(
+                super::pure::trunk("it"),
+                CALLER,
+                &super::pure::call(""),
+                resources,
+                None,
+                &over,
+            );
+            connect(&mut w);
+            format!("{} keys", asked(&mut w).body().matches("a=crypto:1 ").count())
+        })
+        .key("file", [("'off'", "0 files"), ("'wav'", "1 files")], |it| {
+            format!("{} files", answered(it).attached)
+        })
+        .key("required", [("false", "0 BYE"), ("true", "2 BYE")], |it| {
+            let mut w = answered(&format!("{it}siprec = ['sip:203.0.113.7']\n"));
+            let invite = asked(&mut w);
+            w.receive("203.0.113.7:5060", &response(&invite, "503 Service Unavailable", "r1", "", ""));
+            w.commit_all();
+            format!("{} BYE", w.take("BYE").len())
+        })
+}

@@ -1,0 +1,65 @@
+//! The audio of a transcoded call: a second of a synthetic vowel, encoded once. A codec's work depends on its input.
+
+use std::f64::consts::TAU;
+
+use codec::{Encoder, Rate};
+use env::{AudioCodec, AudioFormat, DigitMethod};
+
+/// The payload type of a codec (RFC 3551 §6).
+pub fn payload_type(codec: AudioCodec) -> u8 {
+    match codec {
+        AudioCodec::Pcmu => 0,
+        AudioCodec::Pcma => 8,
+        AudioCodec::G722 => 9,
+        AudioCodec::Opus => 96,
+    }
+}
+
+/// The format of a peer that has only this codec.
+pub fn format(codec: AudioCodec) -> AudioFormat {
+    let payload = payload_type(codec);
+    let (received, received_events) = (vec![(payload, codec)], Vec::new());
+    AudioFormat {
+        codec,
+        payload,
+        ptime_ms: 20,
+        received,
+        received_events,
+        digits: DigitMethod::Tones,
+        is_relaxed: false,
+    }
+}
+
+/// The packets that one end sends.
+pub struct Voice {
+    codec: AudioCodec,
+    frames: Vec<Vec<u8>>,
+}
+
+impl Voice {
+    pub fn new(codec: AudioCodec) -> Voice {
+        let sample = |at: u32| {
+            let time = f64::from(at) / 8_000.0;
+            let phase = TAU * 140.0 * time + 8.0 * (TAU * 3.0 * time).sin();
+            let harmonics: f64 = (1..20).map(|it| (phase * f64::from(it)).sin() / f64::from(it)).sum();
+            (harmonics * 3_000.0 * (1.2 + (TAU * 4.0 * time).sin())) as i16
+        };
+        let (samples, mut encoder) =
+            ((0..8_000).map(sample).collect::<Vec<_>>(), Encoder::new(codec, Rate::Narrow));
+        let encode = |frame: &[i16]| {
+            let mut payload = Vec::new();
+            encoder.encode(frame, &mut payload);
+            payload
+        };
+        Voice { codec, frames: samples.chunks(160).map(encode).collect() }
+    }
+
+    /// Gives an RTP packet the type, timestamp and payload of a frame.
+    pub fn write(&self, packet: &mut Vec<u8>, frame: u64) {
+        let timestamp = (frame as u32).wrapping_mul(self.codec.clock_rate() / 50);
+        packet.truncate(12);
+        packet.splice(1..2, [payload_type(self.codec)]);
+        packet.splice(4..8, timestamp.to_be_bytes());
+        packet.extend(self.frames.get(frame as usize % self.frames.len()).into_iter().flatten());
+    }
+}

@@ -1,0 +1,261 @@
+//! Bots, queues, recordings, transcoding and call control, with real telephones.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde_json::Value;
+use tests::bot::EchoBot;
+use tests::node::Node;
+use tests::record::Record;
+use tests::sipp::Transport;
+use tests::stack::{Stack, Telephone};
+use tests::trio::{Setup, Trio};
+use tests::{baresip, http, netns, source, tone, wait};
+
+use crate::scenarios::t30_flow::{
+    AGENT_HERTZ, CALLER_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
+};
+
+const PATIENCE: Duration = Duration::from_secs(20);
+
+fn json(node: &Node, path: &str) -> Value {
+    serde_json::from_str(&http::get(node.http(), path).map(|it| it.body).unwrap_or_default())
+        .unwrap_or_default()
+}
+
+/// The new features need every node to have announced its version.
+fn await_version(node: &Node) {
+    wait::until("commands are of version 14", PATIENCE, || {
+        json(node, "/v1/status")["apply_version"].as_u64() >= Some(14)
+    });
+}
+
+fn events(record: &Record) -> Vec<String> {
+    let all = record.0["events"].as_array().into_iter().flatten();
+    all.map(|it| it.as_str().unwrap_or_default().to_owned()).collect()
+}
+
+/// Kills the holder of the home, and starts it again once another node has the home.
+fn kill_holder(trio: &mut Trio) {
+    let holder = trio.holder(trio.node(1), 1).expect("a node holds the home");
+    trio.node_mut(holder).kill();
+    let other = trio.node(holder % 3 + 1);
+    wait::until("another node holds the home", PATIENCE, || {
+        trio.holder(other, 1).is_some_and(|it| it != holder)
+    });
+    trio.node_mut(holder).start();
+}
+
+/// The two channels of the only WAV file of a call.
+fn recording(directory: &std::path::Path, id: &str) -> [Vec<i16>; 2] {
+    let find = || {
+        let mut days = fs::read_dir(directory).ok()?.flatten();
+        days.find_map(|day| fs::read(day.path().join(format!("_provider/{id}.wav"))).ok())
+    };
+    wait::until("the recording is assembled", PATIENCE, || find().is_some());
+    let file = find().unwrap_or_default();
+    [0, 2].map(|at| file[44..].chunks_exact(4).map(|it| i16::from_le_bytes([it[at], it[at + 1]])).collect())
+}
+
+#[test]
+fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
+    let storage = tempfile::tempdir().expect("a directory");
+    let more = format!("[recording]\ndirectory = \"{}\"\n", storage.path().display());
+    let setup = Setup { homes: 1, more, detect: Duration::from_millis(600), ..Setup::default() };
+    let mut trio = Trio::start(&setup, |_| "[[tenant]]\nname = 'other'\n".to_owned());
+    trio.running().for_each(await_version);
+    trio.running().for_each(|node| put_prompt_as(node, "hold.wav", 120));
+    let example =
+        fs::read_to_string(source::root().join("deploy/examples/contact-centre.toml")).expect("the example");
+    let ip = |last| trio.peer(last).ip().to_string();
+    let (dir, bot) = (trio.node(1).dir().to_owned(), EchoBot::start((trio.peer(22).ip(), 8765).into()));
+    let mut caller = Telephone::start(Stack::Sofia, &dir, trio.peer(20), CALLER_HERTZ, "+12025550111", None);
+    let mut agent = Telephone::start(Stack::Sofia, &dir, trio.peer(21), AGENT_HERTZ, "+12025550100", None);
+    let busy = "[[trunk]]\nname = 'colleague'\ndelivery.targets = ['flow:hold']\n[[number]]\ne164 = '+12025550199'\n\
+        trunk = 'colleague'\n[[flow]]\nname = 'hold'\nsteps = [{ play = 'hold.wav' }]\n";
+    let moved = example
+        .replace("198.51.100.10", &ip(20))
+        .replace("192.0.2.20", &ip(21))
+        .replace("192.0.2.30", &ip(22));
+    trio.node(1).apply(&format!("{moved}{busy}"));
+    let queued = |trio: &Trio| json(trio.node(1), "/v1/queues")[0]["calls"][0].as_str().map(str::to_owned);
+
+    // The agent's only channel is in use.
+    agent.console.order(&format!("call <sip:+12025550199@{}>", trio.home(1)));
+    agent.console.expect_output("media active");
+    caller.console.order(&format!("call <sip:+12025550100@{}>", trio.home(1)));
+    caller.console.expect_output("media active");
+    caller.record();
+    assert_tone(&caller, CALLER_HERTZ, 10);
+    kill_holder(&mut trio);
+    caller.record();
+    assert_tone(&caller, CALLER_HERTZ, 10);
+    let starts = bot.starts();
+    let sid = starts[0]["callSid"].as_str().expect("an id");
+    let id = sid[sid.len() - 16..].to_owned();
+    assert!(starts.len() >= 2 && starts.iter().all(|it| it["callSid"] == sid), "{starts:?}");
+    assert_eq!(starts[0]["customParameters"]["language"], "en");
+
+    bot.hand_over();
+    wait::until("the caller waits", PATIENCE, || queued(&trio).is_some());
+    kill_holder(&mut trio);
+    caller.record();
+    assert_tone(&caller, SECOND_HERTZ, 10);
+    assert_eq!(queued(&trio).as_ref(), Some(&id));
+
+    agent.console.order("hangup");
+    wait::until("the caller is served", PATIENCE, || queued(&trio).is_none());
+    assert_two_way_audio(&mut caller, &mut agent);
+    kill_holder(&mut trio);
+    assert_two_way_audio(&mut caller, &mut agent);
+    caller.console.order("hangup");
+
+    let records = trio.settle(2);
+    let record = records.iter().find(|it| it.text("id") == id).expect("the call's record");
+    assert_eq!((records.len(), record.text("hangup_by")), (2, "caller"), "{records:?}");
+    assert_recorded(record, storage.path());
+    trio.assert_no_panic();
+}
+
+/// Each takeover is a named gap, and the one file has the bot, the music and the agent.
+fn assert_recorded(record: &Record, storage: &std::path::Path) {
+    let gap = |event: &String| {
+        let (from, to) = event.strip_prefix("recording-gap:")?.split_once('-')?;
+        Some(to.parse::<f64>().ok()? - from.parse::<f64>().ok()?)
+    };
+    let gaps: Vec<f64> = events(record).iter().filter_map(gap).collect();
+    eprintln!("gaps of the recording: {gaps:?} s");
+    assert!(gaps.len() >= 3, "{}", record.0);
+    let [from_caller, to_caller] = recording(storage, record.text("id"));
+    for (channel, hertz) in [
+        (&from_caller, CALLER_HERTZ),
+        (&to_caller, CALLER_HERTZ),
+        (&to_caller, SECOND_HERTZ),
+        (&to_caller, AGENT_HERTZ),
+    ] {
+        assert!(tone::tenths_heard(channel, hertz) >= 5, "{hertz} Hz are not recorded: {}", record.0);
+    }
+    assert_eq!(tone::tenths_heard(&from_caller, AGENT_HERTZ), 0);
+}
+
+#[test]
+fn t30_the_api_places_a_call_once_and_pauses_its_recording() {
+    let (mut node, storage) = (Node::new(), tempfile::tempdir().expect("a directory"));
+    node.write_node_file(&format!(
+        "{}[recording]\ndirectory = \"{}\"\n",
+        node.default_node_file(),
+        storage.path().display()
+    ));
+    node.start();
+    await_version(&node);
+    let [first, second] = [2, 3].map(|last| SocketAddr::from((node.place().address(last), 5060)));
+    node.apply("[[trunk]]\nname = 'desk'\ndefault_caller_id = '+12025550100'\n");
+    let mut caller = Telephone::start(Stack::Sofia, node.dir(), first, CALLER_HERTZ, "+12025550111", None);
+    let mut agent = Telephone::start(Stack::Sofia, node.dir(), second, AGENT_HERTZ, "+12025550112", None);
+    let post = |path: &str, key: &str, body: &str| {
+        let answer =
+            http::request_with(node.http(), "POST", path, &format!("Idempotency-Key: {key}\r\n"), body)
+                .expect("an answer");
+        assert_eq!(answer.status, 200, "{path}: {}\n{}", answer.body, node.log_tail());
+        serde_json::from_str::<Value>(&answer.body).expect("JSON")["id"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
+    let wanted = format!(r#"{{"trunk":"desk","from":"sip:a@{first}","to":"sip:b@{second}"}}"#);
+    let id = post("/v1/calls", "one", &wanted);
+    assert_eq!(post("/v1/calls", "one", &wanted), id);
+    agent.console.expect_output("confirmed");
+    assert_two_way_audio(&mut caller, &mut agent);
+
+    let path = format!("/v1/calls/{id}/recording");
+    post(&path, "start", r#"{"action":"start"}"#);
+    assert_two_way_audio(&mut caller, &mut agent);
+    post(&path, "pause", r#"{"action":"pause"}"#);
+    caller.record();
+    assert_tone(&caller, AGENT_HERTZ, 20);
+    post(&path, "resume", r#"{"action":"resume"}"#);
+    assert_two_way_audio(&mut caller, &mut agent);
+    caller.console.order("hangup");
+    agent.console.expect_output("disconnected");
+
+    let records = node.settle(1);
+    let record = records.iter().find(|it| it.text("id") == id).expect("the call's record");
+    assert!(events(record).iter().any(|it| it == "recording-paused"), "{}", record.0);
+    let channels = recording(storage.path(), &id);
+    for (channel, other) in [(0, 1), (1, 0)] {
+        let hertz =
+            if tone::tenths_heard(&channels[other], AGENT_HERTZ) > 0 { CALLER_HERTZ } else { AGENT_HERTZ };
+        assert!(tone::tenths_heard(&channels[channel], hertz) >= 10);
+        let silent =
+            channels[channel].chunks(800).filter(|it| it.iter().all(|sample| sample.abs() < 16)).count();
+        assert!(silent >= 15, "{silent} silent tenths");
+    }
+    assert_eq!(http::get(node.http(), &format!("/v1/recordings/{id}")).expect("an answer").status, 200);
+}
+
+/// baresip records at its codec's rate, so that a tone of its file seems `rate / 8` times lower.
+fn transcodes(module: &str, rate_khz: f64) {
+    netns::isolate();
+    let mut node = Node::at_localhost();
+    let dir = node.dir().to_owned();
+    let mut caller = baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, CALLER_HERTZ);
+    caller.has_only(module);
+    node.start();
+    await_version(&node);
+    let at = SocketAddr::from((node.place().address(3), 5060));
+    node.apply(&format!(
+        "[[trunk]]\nname = 'pbx'\ndefault_caller_id = '+12025550100'\naccess.networks = ['127.0.0.1/32']\n\
+         media.codecs = ['opus', 'G722']\n[[gateway]]\nname = 'carrier'\ntargets = ['sip:{at}']\nmedia.codecs = ['PCMA']\n"
+    ));
+    let hertz = 1_200.0;
+    let mut carrier = Telephone::start(Stack::Sofia, &dir, at, hertz, "+12025550111", None);
+    caller.call("+12025550111", &node.sip().to_string(), 5);
+    carrier.console.expect_output("confirmed");
+    carrier.record();
+    assert_tone(&carrier, CALLER_HERTZ, 20);
+    caller.finish(Duration::from_secs(30));
+    assert!(caller.tenths_heard(hertz * 8.0 / rate_khz) >= 20, "{}", caller.words());
+    assert!(events(&node.settle(1)[0]).iter().any(|it| it == "transcoded"));
+}
+
+#[test]
+fn t30_baresip_with_opus_reaches_a_carrier_with_pcma() {
+    transcodes("opus", 48.0);
+}
+
+#[test]
+fn t30_baresip_with_g722_reaches_a_carrier_with_pcma() {
+    transcodes("g722", 16.0);
+}
+
+/// One agent and two more callers: the second is served next, and the third overflows.
+#[test]
+fn t30_a_queue_serves_in_order_and_overflows_although_its_trunk_is_full() {
+    let mut node = Node::new();
+    node.start();
+    await_version(&node);
+    let at = |last| SocketAddr::from((node.place().address(last), 5060));
+    let (desk, overflow) = (at(2), at(3));
+    node.apply(&format!(
+        "[[gateway]]\nname = 'carrier'\ntargets = ['sip:{}']\nnetworks = ['{}/30']\n\
+         [[trunk]]\nname = 'desk'\nlimits.concurrent = 1\naccess.networks = ['{}/32']\n\
+         [[number]]\ne164 = '+12025550100'\ntrunk = 'desk'\ndelivery = ['flow:line']\n[[flow]]\nname = 'line'\n\
+         steps = [{{ queue = {{ targets = ['sip:{desk}'], max_wait = '4s', overflow = 'sip:{overflow}' }} }}]\n",
+        at(4), at(4).ip(), desk.ip()
+    ));
+    let start = |at, hertz| Telephone::start(Stack::Sofia, node.dir(), at, hertz, "+12025550111", None);
+    let (mut agent, mut other) = (start(desk, AGENT_HERTZ), start(overflow, AGENT_HERTZ));
+    let mut callers = [4, 5, 6].map(|last| start(at(last), CALLER_HERTZ));
+    for caller in &mut callers {
+        caller.console.order(&format!("call <sip:+12025550100@{}>", node.sip()));
+        caller.console.expect_output("media active");
+    }
+    let [first, second, third] = &mut callers;
+    agent.console.expect_output("confirmed");
+    first.console.order("hangup");
+    assert_two_way_audio(second, &mut agent);
+    other.console.expect_output("confirmed");
+    assert_two_way_audio(third, &mut other);
+}
