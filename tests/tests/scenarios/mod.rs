@@ -88,4 +88,5 @@ mod t60_usage;
 mod t60_windows;
 mod t70_console_scale;
 mod t70_hook_peers;
+mod t70_storage;
 mod t70_upgrade;

@@ -16,6 +16,7 @@ use tests::{baresip, http, netns, source, tone, wait};
 use crate::scenarios::t30_flow::{
     AGENT_HERTZ, CALLER_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
 };
+use crate::scenarios::t30_identity::{bind, receive};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -25,7 +26,7 @@ fn json(node: &Node, path: &str) -> Value {
 }
 
 /// The new features need every node to have announced its version.
-fn await_version(node: &Node) {
+pub(crate) fn await_version(node: &Node) {
     wait::until("commands are of version 14", PATIENCE, || {
         json(node, "/v1/status")["apply_version"].as_u64() >= Some(14)
     });
@@ -75,7 +76,9 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     let busy = "[[trunk]]\nname = 'colleague'\ndelivery.targets = ['flow:hold']\n[[number]]\ne164 = '+12025550199'\n\
         trunk = 'colleague'\n[[flow]]\nname = 'hold'\nsteps = [{ play = 'hold.wav' }]\n";
     let moved = example
+        .replace("198.51.100.10:5060", &trio.peer(20).to_string())
         .replace("198.51.100.10", &ip(20))
+        .replace("192.0.2.20:5060", &trio.peer(21).to_string())
         .replace("192.0.2.20", &ip(21))
         .replace("192.0.2.30", &ip(22));
     trio.node(1).apply(&format!("{moved}{busy}"));
@@ -258,4 +261,85 @@ fn t30_a_queue_serves_in_order_and_overflows_although_its_trunk_is_full() {
     assert_two_way_audio(second, &mut agent);
     other.console.expect_output("confirmed");
     assert_two_way_audio(third, &mut other);
+}
+
+#[test]
+fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention() {
+    let (mut node, storage) = (Node::new(), tempfile::tempdir().expect("a directory"));
+    let [old, kept] =
+        ["2020-01-01", "2099-01-01"].map(|day| storage.path().join(day).join("_provider/1.wav"));
+    for file in [&old, &kept] {
+        fs::create_dir_all(file.parent().expect("a folder"))
+            .and_then(|()| fs::write(file, "RIFF"))
+            .expect("a file");
+    }
+    let [pbx, carrier, allowed, other] =
+        [2, 3, 4, 5].map(|last| SocketAddr::from((node.place().address(last), 5060)));
+    let media = format!("[media]\ntranscoded_calls = 1\ntenant_networks = ['{}/32']\n", allowed.ip());
+    let recording = format!(
+        "[recording]\ndirectory = {:?}\nkeep_days = 30\nplayback = ['token:may']\n",
+        storage.path().display().to_string()
+    );
+    node.write_node_file(&(node.default_node_file().replace("[media]\n", &media) + &recording));
+    node.start();
+    await_version(&node);
+    let trunk = format!(
+        "[[trunk]]\nname = 'pbx'\ntenant = 'shop'\ndefault_caller_id = '+12025550100'\naccess.networks = ['{}/32']\nmedia.codecs = ['G722']\n",
+        pbx.ip()
+    );
+    node.apply(&format!(
+        "[[tenant]]\nname = 'shop'\n{trunk}[[number]]\ne164 = '+12025550100'\ntrunk = 'pbx'\n\
+         [[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\nmedia.codecs = ['PCMA']\n"
+    ));
+    wait::until("the old recording is deleted", PATIENCE, || !old.exists());
+    assert!(kept.exists());
+
+    let (from, to) = (bind(pbx), bind(carrier));
+    let call = |id: &str| {
+        let sdp = format!(
+            "v=0\r\no=- 1 1 IN IP4 {0}\r\ns=-\r\nc=IN IP4 {0}\r\nt=0 0\r\nm=audio 4000 RTP/AVP 9\r\n",
+            pbx.ip()
+        );
+        let invite = format!(
+            "INVITE sip:+12025550111@{} SIP/2.0\r\nVia: SIP/2.0/UDP {pbx};branch=z9hG4bK{id}\r\nMax-Forwards: 70\r\n\
+             From: <sip:+12025550100@{pbx}>;tag={id}\r\nTo: <sip:+12025550111@banyan.test>\r\nCall-ID: {id}\r\nCSeq: 1 INVITE\r\n\
+             Contact: <sip:{pbx}>\r\nContent-Type: application/sdp\r\nContent-Length: {}\r\n\r\n{sdp}",
+            node.sip(),
+            sdp.len()
+        );
+        from.send_to(invite.as_bytes(), node.sip()).expect("it is sent");
+    };
+    call("first");
+    assert!(receive(&to, "INVITE", || {}).0.contains("RTP/AVP 8"));
+    call("second");
+    assert!(receive(&from, "SIP/2.0 503", || {}).0.contains("Call-ID: second"));
+
+    assert_rights(&node, allowed, other);
+}
+
+/// Of two tokens of a tenant, one may play recordings; a bot may be at one of two private addresses.
+fn assert_rights(node: &Node, allowed: SocketAddr, other: SocketAddr) {
+    let [may, may_not] = ["may", "other"].map(|name| {
+        let made =
+            node.banyan(["token", "create", name, "--role", "admin", "--tenant", "shop", "-o", "json"]);
+        serde_json::from_slice::<Value>(&made.stdout).expect("a token")["secret"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    });
+    let play = |secret: &str| {
+        let line = format!("Authorization: Bearer {secret}\r\n");
+        http::request_with(node.http(), "GET", "/v1/recordings/0000000000000001", &line, "")
+            .expect("an answer")
+            .status
+    };
+    assert_eq!([play(&may), play(&may_not)], [404, 403]);
+    let sets_bot = |at: SocketAddr| {
+        let file = node.dir().join("bot.toml");
+        let number =
+            format!("[[number]]\ne164 = '+12025550100'\ntrunk = 'pbx'\ndelivery = ['stream:ws://{at}/']\n");
+        fs::write(&file, number).expect("a file");
+        node.banyan(["--token", &may, "apply", "-f", &file.to_string_lossy()]).status.success()
+    };
+    assert_eq!([sets_bot(allowed), sets_bot(other)], [true, false]);
 }

@@ -96,6 +96,17 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         "t20_an_interface_of_a_home_has_its_own_device_and_addresses",
     ),
     ("[[home]]", &["region"], "t20_a_home_goes_to_the_node_of_its_region"),
+    (
+        "[media]",
+        &["transcoded_calls", "tenant_networks"],
+        "t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention",
+    ),
+    (
+        "[recording]",
+        &["directory", "keep_days", "playback"],
+        "t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention",
+    ),
+    ("[recording]", &["s3", "s3_region", "s3_key_file"], "t70_a_recording_in_s3_is_one_file_after_a_restart"),
     ("[records]", &["keep_days", "max_gib"], "old_files_go_whole_once_nobody_needs_them_and_leave_no_gap"),
     ("[http]", &["tls"], "t30_the_api_is_served_over_https_with_the_nodes_certificate"),
     ("[trace]", &["bytes"], "t60_what_keys_of_homes_change"),

@@ -13,7 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const ADDRESS: &str = "192.0.2.10";
 
 /// A command line that runs a module of `tools/aws`, with the interpreter that it was installed for.
-fn python(module: &str) -> String {
+pub(crate) fn python(module: &str) -> String {
     let found = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output();
     let python = String::from_utf8(found.expect("Python runs").stdout).expect("a path");
     format!("env PYTHONPATH='{}' '{}' -m {module}", source::tools("aws").display(), python.trim())
