@@ -25,6 +25,7 @@ mod peer_behaviour;
 pub mod peers;
 pub mod plan;
 pub mod prepaid;
+mod recorder;
 pub mod redirects;
 mod relay;
 pub mod runner;

@@ -23,7 +23,7 @@ pub fn of(seed: u64) -> bool {
     Rng::from_u64(seed ^ SALT).below(10) == 0
 }
 
-/// Whether the key leads to a voice bot, and from there to a queue for the callees.
+/// Whether the key leads to a voice bot, and from there to a queue for the callees. Such calls are recorded.
 fn has_queue(seed: u64) -> bool {
     Rng::from_u64(!seed ^ SALT).below(2) == 0
 }
@@ -64,6 +64,11 @@ pub fn resources(plan: &Plan) -> Vec<Resource> {
     let mut desk = Trunk::new(name("desk"));
     desk.settings.access.networks = vec!["10.0.2.0/24".parse().expect("a network")];
     desk.settings.media = plan.variety.gateway_media();
+    if has_queue {
+        let target = trunk::SipTarget::parse(&format!("sip:{}", crate::recorder::ADDRESS)).expect("a target");
+        desk.settings.recording.siprec = vec![trunk::RecorderUri { target, is_restricted: false }];
+        desk.settings.recording.file = trunk::settings::RecordingFormat::Wav;
+    }
     let numbers = plan.calls.iter().filter(|call| is_taken(call.number)).map(|call| {
         Resource::Number(Number {
             delivery: vec![TargetSpec::parse("flow:menu").expect("a target")],

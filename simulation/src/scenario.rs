@@ -26,6 +26,7 @@ use crate::members::Members;
 use crate::peer_behaviour::PeerBehaviour;
 use crate::peers::{Peer, PeerState, Wish, live};
 use crate::plan::{self, Plan};
+use crate::recorder::Recorder;
 use crate::sip_text::SipText;
 use crate::transfers::Parties;
 use crate::variety::Homes;
@@ -61,6 +62,8 @@ pub struct Figures {
     pub branches: Vec<(String, u64)>,
     /// The kind and the outcome of each transfer, such as `blind=done`.
     pub transfers: Vec<String>,
+    /// Calls that the SIPREC recorder had a dialog for.
+    pub recorded: usize,
     /// The number of steps: messages and other events.
     pub steps: u64,
     /// The duration of the run, in simulated milliseconds.
@@ -163,7 +166,7 @@ fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> 
             );
             found.into_iter().for_each(|found| watch.found(at, eavesdropper::CLAUSE, found));
         }
-        if Eavesdropper::is_party(way) {
+        if Eavesdropper::is_party(way) || [way.from, way.to].contains(&crate::recorder::ADDRESS) {
             return;
         }
         watch.sent(at, life, way, bytes);
@@ -217,7 +220,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let seams = world.peers();
     let lives = futures::future::join_all(peers.into_iter().map(|peer| live(&seams, peer, &peer_state)));
     let (clock, trace, effects) = (world.clock.clone(), world.trace.clone(), world.effects.clone());
-    let prompts = world.prompts.clone();
+    let (prompts, recorder) = (world.prompts.clone(), plan.has_menu().then(|| Recorder::start(&world.wire)));
     let mut figures = Figures::default();
     let mut site = Site::new(&mut world, &mut members, &oracle, plan);
     let story = tell(&mut site, &peer_state, &mut figures);
@@ -232,6 +235,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     judge(&oracle, clock.now(), &stories, &effects, plan);
     left::judge(&oracle, clock.now(), &stories, &effects, plan);
     menus::judge(&oracle, clock.now(), &prompts);
+    figures.recorded = recorder.map_or(0, |it| it.judge(&oracle, clock.now()));
     let (at, up, waiting, links) = (clock.now(), members.up(), members.waiting(), &*world.links);
     let violations =
         oracle.end(&View { at, nodes: &nodes, moved: &nodes, up: &up, waiting: &waiting, links });
@@ -409,8 +413,8 @@ const HEALS: &str = "liveness: all is well 30 s after faults have stopped";
 const HEAL_MAX: Duration = Duration::from_secs(30);
 /// Copies that were never level until so shortly before that need only come as far as the foremost is then.
 const CATCH_UP: Duration = Duration::from_secs(2);
-/// A refusal that nobody acknowledges is repeated for 64·T1, and CDRs are written after it.
-const LINGER_MAX: Duration = Duration::from_secs(45);
+/// A 2xx that nobody acknowledges is repeated for 64·T1, and the BYE that must wait for that (RFC 3261 §15) as long again.
+const LINGER_MAX: Duration = Duration::from_secs(70);
 /// Time for which accounts are observed to stay registered.
 const REGISTERED: Duration = Duration::from_secs(3);
 /// Time for which ends send RTP before two-way audio is checked.
