@@ -28,6 +28,11 @@ fn has_queue(seed: u64) -> bool {
     Rng::from_u64(!seed ^ SALT).below(2) == 0
 }
 
+/// Whether a caller may have passed both prompts, and then waited as long as the queue allows.
+pub fn may_overflow(seed: u64, lasted: Duration) -> bool {
+    has_queue(seed) && lasted >= PROMPT * 2 + WAIT_MAX
+}
+
 /// Whether a call of such a world is for the menu.
 pub const fn is_taken(number: u32) -> bool {
     number & 1 == 0
@@ -54,7 +59,11 @@ pub fn resources(plan: &Plan) -> Vec<Resource> {
         )]),
     ];
     if has_queue {
-        let queue = table(vec![("targets", callees), ("max_wait", text("4s")), ("retry", text("5s"))]);
+        let queue = table(vec![
+            ("targets", callees),
+            ("max_wait", text(&format!("{}s", WAIT_MAX.as_secs()))),
+            ("retry", text("5s")),
+        ]);
         steps.extend([
             table(vec![("connect", text("stream:ws://bot.example/"))]),
             table(vec![("queue", queue)]),
@@ -149,6 +158,7 @@ fn place(sound: &Sound) -> Duration {
     }
 }
 
+const WAIT_MAX: Duration = Duration::from_secs(4);
 const FIRST: &str = "first.wav";
 const SECOND: &str = "second.wav";
 /// Separates this random stream from those of the plan and its variety.

@@ -113,7 +113,11 @@ fn of_story(story: &Story, judged: &Judged<'_>) -> Vec<(&'static str, String)> {
                     || judged.effects.any_took_none(end.began, *at) && is_disturbed(story, judged)
             }
             Outcome::HungUp if lost || is_held_back(judged) => true,
-            Outcome::HungUp if judged.in_menu && is_caller => is_unplaced(story, judged),
+            Outcome::HungUp if judged.in_menu && is_caller => {
+                let lasted = end.answered.map(|answered| at.since(answered)).unwrap_or_default();
+                is_unplaced(story, judged)
+                    || story.callees.is_empty() && menus::may_overflow(judged.plan.seed, lasted)
+            }
             Outcome::Broken(violation) if is_challenge(violation, judged) => true,
             Outcome::Broken(Violation::ForkLeft) => is_said_to_a_lost_home(end, judged),
             // The challenge of a finished attempt is not recorded, so the ACK of its late 2xx has no credentials.
