@@ -308,7 +308,7 @@ async fn every_error_is_a_problem_document_that_says_what_to_do() {
         ("POST", "/v1/apply?dry_run=perhaps", 400),
         ("GET", "/v1/trunks/%FF", 400),
         ("GET", "/nothing", 404),
-        ("POST", "/v1/calls", 405),
+        ("PUT", "/v1/calls", 405),
     ] {
         let answer = bench.ask(method, path, "text/plain", "").await;
         assert_eq!(answer.status, status, "{path}: {}", answer.body);

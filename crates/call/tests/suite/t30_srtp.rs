@@ -144,7 +144,7 @@ fn a_callee_that_takes_no_keys_is_asked_in_clear_where_that_will_do() {
         w.commit();
         w.expect(CALLEE, "ACK");
         if wish == Srtp::Required {
-            w.expect(CALLER, "SIP/2.0 488");
+            refuse_further_codecs(&mut w, 1);
             continue;
         }
         let again = w.expect(CALLEE, "INVITE");
@@ -155,8 +155,18 @@ fn a_callee_that_takes_no_keys_is_asked_in_clear_where_that_will_do() {
         w.receive(CALLEE, &response(&again, "488 Not Acceptable Here", "b2", "", ""));
         w.commit();
         w.expect(CALLEE, "ACK");
-        w.expect(CALLER, "SIP/2.0 488");
+        refuse_further_codecs(&mut w, 0);
     }
+}
+
+/// After its last 488 the callee is offered the codecs of transcoding, with keys as before. It refuses them too.
+fn refuse_further_codecs(w: &mut World, keys_min: usize) {
+    let invite = w.expect(CALLEE, "INVITE");
+    assert!(invite.body().contains("G722") && cryptos(&invite).len().min(1) == keys_min, "{}", invite.body());
+    w.receive(CALLEE, &response(&invite, "488 Not Acceptable Here", "b3", "", ""));
+    w.commit();
+    w.expect(CALLEE, "ACK");
+    w.expect(CALLER, "SIP/2.0 488");
 }
 
 #[test]

@@ -174,7 +174,7 @@ fn a_bad_value_says_what_a_good_one_looks_like() {
         &trunk("delivery = { targets = [\"acount:1\"] }"),
         &[
             "r.toml:3:25: `acount:1` is no target (a target is `account:N`, `sip:…`, `srv:DOMAIN`, `flow:NAME`, \
-           `number:…` or `trunk:NAME:USER`)",
+           `number:…`, `trunk:NAME:USER`, `stream:URL` or `lookup:URL`)",
         ],
     );
     says(&trunk("limits = { hairpin = 3 }"), &["r.toml:3:22: hairpin = 3 is not from 1 to 2"]);
@@ -329,7 +329,7 @@ fn a_reference_may_be_met_by_the_cluster_when_applying() {
 fn a_step_that_no_flow_has_is_named_at_its_place() {
     let flow = |steps: &str| format!("[[flow]]\nname = \"x\"\nsteps = [ {steps} ]\n");
     says(&flow("{ answer = {} }, { play = \"a.wav\" }, { hangup = 486 }"), &[]);
-    let known = "(one of answer, play, gather, connect, fallout, hangup)";
+    let known = "(one of answer, play, gather, connect, queue, fallout, hangup)";
     says(&flow("{ pley = \"a.wav\" }"), &[&format!("r.toml:3:20: there is no step `pley` {known}")]);
     says(
         &flow("{ gather = { \"1\" = \"flow:gone\" } }"),
