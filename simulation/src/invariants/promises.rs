@@ -67,6 +67,12 @@ struct Judged<'a> {
     in_menu: bool,
 }
 
+/// Whether a menu may end the call: no callee took it, or it waited as long as its queue allows.
+fn is_left(story: &Story, judged: &Judged<'_>, answered: Option<Instant>, at: Instant) -> bool {
+    let lasted = answered.map(|it| at.since(it)).unwrap_or_default();
+    is_unplaced(story, judged) || story.callees.is_empty() && menus::may_overflow(judged.plan.seed, lasted)
+}
+
 fn of_story(story: &Story, judged: &Judged<'_>) -> Vec<(&'static str, String)> {
     let mut found = Vec::new();
     if let Some(end) = story.ends().find(|end| end.ended.is_none()) {
@@ -113,11 +119,7 @@ fn of_story(story: &Story, judged: &Judged<'_>) -> Vec<(&'static str, String)> {
                     || judged.effects.any_took_none(end.began, *at) && is_disturbed(story, judged)
             }
             Outcome::HungUp if lost || is_held_back(judged) => true,
-            Outcome::HungUp if judged.in_menu && is_caller => {
-                let lasted = end.answered.map(|answered| at.since(answered)).unwrap_or_default();
-                is_unplaced(story, judged)
-                    || story.callees.is_empty() && menus::may_overflow(judged.plan.seed, lasted)
-            }
+            Outcome::HungUp if judged.in_menu && is_caller => is_left(story, judged, end.answered, *at),
             Outcome::Broken(violation) if is_challenge(violation, judged) => true,
             Outcome::Broken(Violation::ForkLeft) => is_said_to_a_lost_home(end, judged),
             // The challenge of a finished attempt is not recorded, so the ACK of its late 2xx has no credentials.
