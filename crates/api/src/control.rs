@@ -101,17 +101,10 @@ pub(crate) struct Ordered {
     pub refusal: Option<String>,
 }
 
-/// The parts of a request that every order needs.
-type Request = (State<NodeHandle>, Extension<Caller>, Path<String>, HeaderMap);
+/// The parts of a request that every order needs. A tuple of extractors is an extractor.
+pub(crate) type Request = (State<NodeHandle>, Extension<Caller>, Path<String>, HeaderMap);
 
-pub(crate) async fn play(
-    node: State<NodeHandle>,
-    caller: Extension<Caller>,
-    id: Path<String>,
-    headers: HeaderMap,
-    body: Bytes,
-) -> Result<Json<Ordered>, Problem> {
-    let request = (node, caller, id, headers);
+pub(crate) async fn play(request: Request, body: Bytes) -> Result<Json<Ordered>, Problem> {
     let Play { prompt, leg } = read(&body)?;
     if !trunk::is_prompt_name(&prompt) || prompt.len() > 255 {
         return Err(Problem::bad("`prompt` is the name of a prompt, such as welcome.wav"));
@@ -119,14 +112,7 @@ pub(crate) async fn play(
     give(&request, Action::Play(leg.unwrap_or(Leg::Caller).into(), prompt)).await
 }
 
-pub(crate) async fn digits(
-    node: State<NodeHandle>,
-    caller: Extension<Caller>,
-    id: Path<String>,
-    headers: HeaderMap,
-    body: Bytes,
-) -> Result<Json<Ordered>, Problem> {
-    let request = (node, caller, id, headers);
+pub(crate) async fn digits(request: Request, body: Bytes) -> Result<Json<Ordered>, Problem> {
     let Digits { digits, leg } = read(&body)?;
     let digits = digits.replace([' ', '-'], "").to_ascii_uppercase();
     if !(1..=32).contains(&digits.len()) || !digits.chars().all(|it| "0123456789*#ABCD".contains(it)) {
@@ -135,14 +121,7 @@ pub(crate) async fn digits(
     give(&request, Action::Digits(leg.unwrap_or(Leg::Callee).into(), digits)).await
 }
 
-pub(crate) async fn recording(
-    node: State<NodeHandle>,
-    caller: Extension<Caller>,
-    id: Path<String>,
-    headers: HeaderMap,
-    body: Bytes,
-) -> Result<Json<Ordered>, Problem> {
-    let request = (node, caller, id, headers);
+pub(crate) async fn recording(request: Request, body: Bytes) -> Result<Json<Ordered>, Problem> {
     let (Recording { action, format }, (node, caller, id, _)) = (read(&body)?, &request);
     let tenant = find(&node.cluster().read(cluster::State::live), caller, id)?.tenant().cloned();
     let action = match (action.as_str(), format.as_deref()) {
@@ -161,14 +140,7 @@ pub(crate) async fn recording(
     give(&request, action).await
 }
 
-pub(crate) async fn stream(
-    node: State<NodeHandle>,
-    caller: Extension<Caller>,
-    id: Path<String>,
-    headers: HeaderMap,
-    body: Bytes,
-) -> Result<Json<Ordered>, Problem> {
-    let request = (node, caller, id, headers);
+pub(crate) async fn stream(request: Request, body: Bytes) -> Result<Json<Ordered>, Problem> {
     let (Stream { action, url, track }, (node, caller, ..)) = (read(&body)?, &request);
     let action = match (action.as_str(), url, track.as_deref().unwrap_or("both")) {
         ("start", Some(url), track @ ("inbound" | "outbound" | "both")) => {
