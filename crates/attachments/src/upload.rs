@@ -89,6 +89,8 @@ impl Upload {
             };
             if self.failing.is_none() {
                 tracing::error!(recording = self.file.name, %error, "a recording can't be stored; see [recording] in the node file");
+                // The call may end before the storage counts as failed.
+                self.feedback.report(AttachmentEvent::Delayed);
             }
             if self.failing.get_or_insert(began).elapsed() >= PATIENCE {
                 self.feedback.report(AttachmentEvent::Failed("storage"));

@@ -116,6 +116,8 @@ pub enum AttachmentEvent {
     Closed,
     /// The stream has ended by a fault, or the storage takes no audio. The text is a word for the call's record.
     Failed(&'static str),
+    /// The storage has refused a part, which is tried again.
+    Delayed,
     /// The recording lacks the audio between these milliseconds.
     Gap(u32, u32),
 }

@@ -290,6 +290,7 @@ impl Serving<'_> {
                     to % 1_000
                 ));
             }
+            (Some(_), AttachmentEvent::Delayed) => self.state.note("recording-delayed".to_owned()),
             (Some(is_required), AttachmentEvent::Failed(why)) => {
                 self.state.note(format!("recording-failed:{why}"));
                 self.state.lost =

@@ -42,6 +42,17 @@ impl Destination {
         let user = if let TargetSpec::Number(number) = spec { number.clone() } else { String::new() };
         Destination { user, target: Some((spec.clone(), is_restricted)), ..Destination::default() }
     }
+
+    /// The name of a target that is no number. It goes into To, from which a recorder's metadata has it.
+    fn name(&self) -> Option<String> {
+        match self.target.as_ref()?.0.plain() {
+            TargetSpec::Sip(target) => target.user.clone(),
+            TargetSpec::Trunk { user, .. } => Some(user.clone()),
+            TargetSpec::Flow(name) => Some(name.to_string()),
+            TargetSpec::Account(number) => Some(format!("account-{number}")),
+            _ => None,
+        }
+    }
 }
 
 impl Transferring<'_> {
@@ -263,7 +274,7 @@ fn write_invite(
     let mut writer = begin_request(&mut out, identity, (Method::Invite, number.into()), &uri)?;
     writer
         .header(Name::From, &[from.as_bytes(), b";tag=", &tag])
-        .header(Name::To, &[b"<", uri.as_bytes(), b">"]);
+        .header(Name::To, &[to.name().map_or_else(|| format!("<{uri}>"), |it| address(&it)).as_bytes()]);
     writer.header(Name::PAssertedIdentity, &[from.as_bytes()]);
     if is_withheld {
         writer.header(Name::Privacy, &[b"id"]);
