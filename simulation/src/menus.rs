@@ -76,6 +76,7 @@ pub fn resources(plan: &Plan) -> Vec<Resource> {
     if has_queue {
         let target = trunk::SipTarget::parse(&format!("sip:{}", crate::recorder::ADDRESS)).expect("a target");
         desk.settings.recording.siprec = vec![trunk::RecorderUri { target, is_restricted: false }];
+        desk.settings.limits.concurrent = [None, Some(1), Some(2)][(plan.seed % 3) as usize];
         desk.settings.recording.file = trunk::settings::RecordingFormat::Wav;
     }
     let numbers = plan.calls.iter().filter(|call| is_taken(call.number)).map(|call| {

@@ -206,7 +206,7 @@ impl Relay for MemoryRelay {
         }
     }
 
-    // Generated audio is not simulated. A voice bot closes its stream after `BOT`.
+    // Generated audio is not simulated. A voice bot closes its stream, or fails, after `BOT`.
     fn send_digit(&self, _: RelayId, _: RelaySide, _: char, _: u16) {}
 
     fn attach(&self, id: RelayId, number: u16, attachment: Option<&env::Attachment>) {
@@ -234,7 +234,11 @@ impl Relay for MemoryRelay {
         noticed.extend(closed.map(|((id, number), _)| RelayEvent::Attachment {
             id,
             number,
-            event: env::AttachmentEvent::Closed,
+            event: if now.as_nanos() / 1_000_000_000 % 2 == 0 {
+                env::AttachmentEvent::Closed
+            } else {
+                env::AttachmentEvent::Failed("connection-lost")
+            },
         }));
         events.extend(noticed);
     }

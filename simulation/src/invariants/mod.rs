@@ -39,6 +39,7 @@ mod offers;
 mod paid;
 mod payers;
 mod promises;
+mod queues;
 mod rebound;
 mod redirects;
 mod refusals;
@@ -368,6 +369,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     let mut all: Vec<Box<dyn Invariant>> = vec![
         Box::new(Limits::default()),
         Box::new(Slots::default()),
+        Box::new(queues::InOrder::default()),
         Box::new(CountedOnce::new(plan.variety)),
         Box::new(NoFalseRefusal::new(effects.clone())),
         Box::new(ExceptKept::new(plan, &world.guards, |_| true, OneSender::new(homes.clone()))),
