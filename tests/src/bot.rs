@@ -1,12 +1,15 @@
-//! A voice bot on Twilio's Media Streams format that sends back the audio that it receives.
+//! Servers of Twilio's Media Streams format: a bot that sends back the audio that it receives, and one that a test drives.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
+use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio_tungstenite::tungstenite::{self, Message};
+use tokio_tungstenite::tungstenite::{self, Message, WebSocket};
+
+use crate::wait;
 
 /// The bot. It closes its streams once it is told to hand over.
 #[derive(Debug, Clone, Default)]
@@ -60,3 +63,69 @@ impl EchoBot {
         Some(())
     }
 }
+
+/// A server whose streams the test drives itself.
+#[derive(Debug)]
+pub struct StreamServer(TcpListener);
+
+/// One stream of a [`StreamServer`].
+#[derive(Debug)]
+pub struct Stream(WebSocket<TcpStream>);
+
+impl StreamServer {
+    /// # Panics
+    /// When the address is in use.
+    pub fn bind(at: SocketAddr) -> StreamServer {
+        let listener = TcpListener::bind(at).expect("the bot's address");
+        listener.set_nonblocking(true).expect("it is open");
+        StreamServer(listener)
+    }
+
+    /// The next connection, before its handshake.
+    ///
+    /// # Panics
+    /// When none comes.
+    pub fn connection(&self) -> TcpStream {
+        let (stream, _) = wait::for_some(PATIENCE, || self.0.accept().ok()).expect("a node connects");
+        stream.set_read_timeout(Some(PATIENCE)).expect("it is open");
+        stream
+    }
+
+    /// The next stream.
+    ///
+    /// # Panics
+    /// When none comes.
+    pub fn accept(&self) -> Stream {
+        Stream(tungstenite::accept(self.connection()).expect("a WebSocket handshake"))
+    }
+}
+
+impl Stream {
+    /// Sends a text. False once the node has closed the connection.
+    pub fn send(&mut self, text: &impl ToString) -> bool {
+        self.0.send(Message::text(text.to_string())).is_ok()
+    }
+
+    /// The next message.
+    ///
+    /// # Panics
+    /// When the stream ends.
+    pub fn receive(&mut self) -> Value {
+        loop {
+            if let Message::Text(text) = self.0.read().expect("the stream continues") {
+                return serde_json::from_str(&text).expect("JSON");
+            }
+        }
+    }
+
+    /// The next message with this event, and the number of messages before it.
+    ///
+    /// # Panics
+    /// When it is not among the next 20 s of audio.
+    pub fn receive_event(&mut self, event: &str) -> (Value, usize) {
+        let found = (0..1_000).map(|before| (self.receive(), before)).find(|(it, _)| it["event"] == event);
+        found.unwrap_or_else(|| panic!("no {event}"))
+    }
+}
+
+const PATIENCE: Duration = Duration::from_secs(20);

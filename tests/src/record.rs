@@ -7,6 +7,11 @@ use serde_json::Value;
 pub struct Record(pub Value);
 
 impl Record {
+    /// Its events.
+    pub fn events(&self) -> Vec<&str> {
+        self.0["events"].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+    }
+
     /// A text field; empty when absent.
     pub fn text(&self, field: &str) -> &str {
         self.0.get(field).and_then(Value::as_str).unwrap_or_default()

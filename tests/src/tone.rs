@@ -12,7 +12,15 @@ use std::path::Path;
 /// # Errors
 /// When the file can't be written.
 pub fn write(path: &Path, hertz: f64, seconds: u32) -> io::Result<()> {
-    let bytes = seconds * RATE * 2;
+    write_samples(path, &sine(hertz, seconds * RATE).collect::<Vec<_>>())
+}
+
+/// Writes samples as 16-bit mono WAV at 8 kHz.
+///
+/// # Errors
+/// When the file can't be written.
+pub fn write_samples(path: &Path, samples: &[i16]) -> io::Result<()> {
+    let bytes = samples.len() as u32 * 2;
     let mut wav = Vec::new();
     wav.extend_from_slice(b"RIFF");
     wav.extend_from_slice(&(36 + bytes).to_le_bytes());
@@ -21,7 +29,7 @@ pub fn write(path: &Path, hertz: f64, seconds: u32) -> io::Result<()> {
     wav.extend_from_slice(&(RATE * 2).to_le_bytes());
     wav.extend_from_slice(b"\x02\0\x10\0data");
     wav.extend_from_slice(&bytes.to_le_bytes());
-    for sample in sine(hertz, seconds * RATE) {
+    for sample in samples {
         wav.extend_from_slice(&sample.to_le_bytes());
     }
     fs::write(path, wav)
@@ -120,7 +128,8 @@ pub fn from_a_law(bytes: &[u8]) -> impl Iterator<Item = i16> + '_ {
     })
 }
 
-fn sine(hertz: f64, samples: u32) -> impl Iterator<Item = i16> {
+/// A sine at 8 kHz.
+pub fn sine(hertz: f64, samples: u32) -> impl Iterator<Item = i16> {
     // The amplitude is half of full scale, so that no codec clips it.
     (0..samples).map(move |n| (16_000.0 * (TAU * hertz * f64::from(n) / f64::from(RATE)).sin()) as i16)
 }

@@ -95,9 +95,17 @@ fn charts() -> Result<(), Failure> {
     Run::new("sh").args(["-c", CHARTS, "sh"]).args([folder]).run()
 }
 
-/// The peers of the shipped hooks: BIRD, and AWS's client with a mock of its API.
+/// The peers of the shipped hooks: BIRD, and AWS's client with a mock of its API. Also a SIPREC recorder and a voice bot.
 pub fn hook_peers() -> Result<(), Failure> {
-    ensure(&[("birdc", "bird2")])?;
+    ensure(&[
+        ("birdc", "bird2"),
+        ("rtpengine", "rtpengine-daemon"),
+        ("/etc/kamailio/tls.cfg", "kamailio-tls-modules"),
+        ("/usr/share/doc/kamailio-xml-modules/copyright", "kamailio-xml-modules"),
+    ])?;
+    let bot =
+        [("pipecat-ai", "1.15.0"), ("fastapi", "0.168.5"), ("uvicorn", "0.58.0"), ("websockets", "17.4")];
+    modules("tools/pipecat", &[], &bot)?;
     let wanted = [("awscli", "1.45.11"), ("moto", "5.2.7"), ("flask", "3.1.3"), ("flask-cors", "6.0.2")];
     modules("tools/aws", &[], &wanted).map(drop)
 }

@@ -34,7 +34,7 @@ const WORLDS: &str = "(binary_id(=simulation::suite) | package(=tests) & test(/^
 /// The long simulations: the stored plans, and the worlds that show that each fault takes effect.
 const BITES: &str = "test(/^bites::|::a_hundred_seeds_|::stored_plans_/)";
 /// The scenarios that need further installations.
-const HOOK_PEERS: &str = "test(::t70_hook_peers::) | test(::t70_storage::)";
+const HOOK_PEERS: &str = "test(/::t70_(hook_peers|service_peers|storage)::/)";
 /// The scenario that needs the program of a release.
 pub const UPGRADE: &str = "test(::t70_upgrade::)";
 

@@ -11,10 +11,10 @@ use tests::record::Record;
 use tests::sipp::Transport;
 use tests::stack::{Stack, Telephone};
 use tests::trio::{Setup, Trio};
-use tests::{baresip, http, netns, source, tone, wait};
+use tests::{baresip, http, netns, source, speech, tone, wait};
 
 use crate::scenarios::t30_flow::{
-    AGENT_HERTZ, CALLER_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
+    AGENT_HERTZ, CALLER_HERTZ, FIRST_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
 };
 use crate::scenarios::t30_identity::{bind, receive};
 
@@ -32,11 +32,6 @@ pub(crate) fn await_version(node: &Node) {
     });
 }
 
-fn events(record: &Record) -> Vec<String> {
-    let all = record.0["events"].as_array().into_iter().flatten();
-    all.map(|it| it.as_str().unwrap_or_default().to_owned()).collect()
-}
-
 /// Kills the holder of the home, and starts it again once another node has the home.
 fn kill_holder(trio: &mut Trio) {
     let holder = trio.holder(trio.node(1), 1).expect("a node holds the home");
@@ -49,7 +44,7 @@ fn kill_holder(trio: &mut Trio) {
 }
 
 /// The two channels of the only WAV file of a call.
-fn recording(directory: &std::path::Path, id: &str) -> [Vec<i16>; 2] {
+pub(crate) fn recording(directory: &std::path::Path, id: &str) -> [Vec<i16>; 2] {
     let find = || {
         let mut days = fs::read_dir(directory).ok()?.flatten();
         days.find_map(|day| fs::read(day.path().join(format!("_provider/{id}.wav"))).ok())
@@ -123,11 +118,11 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
 
 /// Each takeover is a named gap, and the one file has the bot, the music and the agent.
 fn assert_recorded(record: &Record, storage: &std::path::Path) {
-    let gap = |event: &String| {
+    let gap = |event: &str| {
         let (from, to) = event.strip_prefix("recording-gap:")?.split_once('-')?;
         Some(to.parse::<f64>().ok()? - from.parse::<f64>().ok()?)
     };
-    let gaps: Vec<f64> = events(record).iter().filter_map(gap).collect();
+    let gaps: Vec<f64> = record.events().into_iter().filter_map(gap).collect();
     eprintln!("gaps of the recording: {gaps:?} s");
     assert!(gaps.len() >= 3, "{}", record.0);
     let [from_caller, to_caller] = recording(storage, record.text("id"));
@@ -185,7 +180,7 @@ fn t30_the_api_places_a_call_once_and_pauses_its_recording() {
 
     let records = node.settle(1);
     let record = records.iter().find(|it| it.text("id") == id).expect("the call's record");
-    assert!(events(record).iter().any(|it| it == "recording-paused"), "{}", record.0);
+    assert!(record.events().contains(&"recording-paused"), "{}", record.0);
     let channels = recording(storage.path(), &id);
     for (channel, other) in [(0, 1), (1, 0)] {
         let hertz =
@@ -198,13 +193,15 @@ fn t30_the_api_places_a_call_once_and_pauses_its_recording() {
     assert_eq!(http::get(node.http(), &format!("/v1/recordings/{id}")).expect("an answer").status, 200);
 }
 
-/// baresip records at its codec's rate, so that a tone of its file seems `rate / 8` times lower.
+/// The carrier must receive the caller's speech, and the caller the carrier's tone. baresip records at its codec's rate, so that a tone of its file seems `rate / 8` times lower.
 fn transcodes(module: &str, rate_khz: f64) {
     netns::isolate();
     let mut node = Node::at_localhost();
     let dir = node.dir().to_owned();
     let mut caller = baresip::Telephone::new(&dir, "alice", 5072, 30_200, Transport::Udp, CALLER_HERTZ);
     caller.has_only(module);
+    let said = speech::say(&dir, "Your order has left our warehouse, and will arrive on Monday morning.");
+    tone::write_samples(&caller.played(), &said.repeat(5)).expect("the caller's speech");
     node.start();
     await_version(&node);
     let at = SocketAddr::from((node.place().address(3), 5060));
@@ -217,10 +214,13 @@ fn transcodes(module: &str, rate_khz: f64) {
     caller.call("+12025550111", &node.sip().to_string(), 5);
     carrier.console.expect_output("confirmed");
     carrier.record();
-    assert_tone(&carrier, CALLER_HERTZ, 20);
     caller.finish(Duration::from_secs(30));
+    let other = speech::say(&dir, "Please hold the line while we transfer you to the next free agent.");
+    let [same, other] = [said, other].map(|it| speech::likeness(&it, &carrier.heard()));
+    eprintln!("{module}: the likeness to the original is {same:.2}, to another sentence {other:.2}");
+    assert!(same > 0.85 && other < 0.7, "{same}, {other}");
     assert!(caller.tenths_heard(hertz * 8.0 / rate_khz) >= 20, "{}", caller.words());
-    assert!(events(&node.settle(1)[0]).iter().any(|it| it == "transcoded"));
+    assert!(node.settle(1)[0].events().contains(&"transcoded"));
 }
 
 #[test]
@@ -241,11 +241,13 @@ fn t30_a_queue_serves_in_order_and_overflows_although_its_trunk_is_full() {
     await_version(&node);
     let at = |last| SocketAddr::from((node.place().address(last), 5060));
     let (desk, overflow) = (at(2), at(3));
+    put_prompt_as(&node, "hold.wav", 60);
+    tone::write(&node.data_dir().join("prompts/wait.wav"), 1_500.0, 1).expect("the announcement");
     node.apply(&format!(
         "[[gateway]]\nname = 'carrier'\ntargets = ['sip:{}']\nnetworks = ['{}/30']\n\
          [[trunk]]\nname = 'desk'\nlimits.concurrent = 1\naccess.networks = ['{}/32']\n\
          [[number]]\ne164 = '+12025550100'\ntrunk = 'desk'\ndelivery = ['flow:line']\n[[flow]]\nname = 'line'\n\
-         steps = [{{ queue = {{ targets = ['sip:{desk}'], max_wait = '4s', overflow = 'sip:{overflow}' }} }}]\n",
+         steps = [{{ queue = {{ targets = ['sip:{desk}'], max_wait = '4s', music = 'hold.wav', announce = 'wait.wav', every = '2s', overflow = 'sip:{overflow}' }} }}]\n",
         at(4), at(4).ip(), desk.ip()
     ));
     let start = |at, hertz| Telephone::start(Stack::Sofia, node.dir(), at, hertz, "+12025550111", None);
@@ -254,12 +256,15 @@ fn t30_a_queue_serves_in_order_and_overflows_although_its_trunk_is_full() {
     for caller in &mut callers {
         caller.console.order(&format!("call <sip:+12025550100@{}>", node.sip()));
         caller.console.expect_output("media active");
+        caller.record();
     }
     let [first, second, third] = &mut callers;
     agent.console.expect_output("confirmed");
     first.console.order("hangup");
     assert_two_way_audio(second, &mut agent);
     other.console.expect_output("confirmed");
+    assert_tone(third, FIRST_HERTZ, 5);
+    assert_tone(third, 1_500.0, 5);
     assert_two_way_audio(third, &mut other);
 }
 

@@ -13,6 +13,8 @@ mod reports;
 mod source;
 mod stream;
 mod tape;
+#[cfg(test)]
+mod tests;
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -1,0 +1,145 @@
+//! The processor between a caller with PCMA and a callee with another codec.
+
+use codec::Encoder;
+use env::{AudioCodec, AudioFormat, EventFormat, FileRecording};
+use machine::Rng;
+
+use super::*;
+use crate::packet::read_rtp;
+
+const CALLER: RelaySide = RelaySide::Ingress;
+const CALLEE: RelaySide = RelaySide::Egress;
+
+fn format(codec: AudioCodec, payload: u8, ptime_ms: u16) -> AudioFormat {
+    let events = EventFormat { payload: 101, clock_rate: codec.clock_rate() };
+    AudioFormat {
+        codec,
+        payload,
+        ptime_ms,
+        received: vec![(payload, codec)],
+        received_events: vec![events],
+        digits: DigitMethod::Events(events),
+        is_relaxed: false,
+    }
+}
+
+fn processor(callee: AudioFormat) -> Processor {
+    let ingress = Some(format(AudioCodec::Pcma, 8, 20));
+    Processor::new(Instant::ZERO, Audio { ingress, egress: Some(callee), is_transcoded: true, seed: 1 })
+}
+
+/// Delivers a side's packet of the nth 20 ms at its time, and gives what the processor sends then.
+fn step(
+    it: &mut Processor,
+    side: RelaySide,
+    (n, timestamp): (u16, u32),
+    payload: u8,
+    audio: &[u8],
+) -> Vec<Generated> {
+    let now = Instant::ZERO + TICK * n.into();
+    let bytes =
+        [&[0x80, payload], &n.to_be_bytes()[..], &timestamp.to_be_bytes(), &[0, 0, 0, 7], audio].concat();
+    it.receive(now, side, Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len()), &bytes);
+    it.tick(now);
+    std::iter::from_fn(|| it.poll_packet()).collect()
+}
+
+/// 20 ms of 400 Hz.
+fn tone() -> Vec<i16> {
+    (0..160).map(|n| (8_000.0 * (f64::from(n) * std::f64::consts::TAU / 20.0).sin()) as i16).collect()
+}
+
+fn speak(it: &mut Processor, frames: impl Iterator<Item = u16>) -> Vec<Generated> {
+    let audio: Vec<u8> = tone().into_iter().map(|it| codec::encode(Law::A, it)).collect();
+    frames.flat_map(|n| step(it, CALLER, (n, u32::from(n) * 160), 8, &audio)).collect()
+}
+
+fn timestamp_steps(sent: &[Generated]) -> Vec<u32> {
+    let rtp = sent.iter().filter(|it| it.component == Component::Rtp);
+    let stamps: Vec<u32> = rtp.filter_map(|it| Some(read_rtp(&it.bytes)?.timestamp)).collect();
+    stamps.windows(2).map(|it| it[1].wrapping_sub(it[0])).collect()
+}
+
+/// G.722 has a clock of 8 kHz (RFC 3551 §4.5.2), Opus one of 48 kHz (RFC 7587 §4.1).
+#[test]
+fn the_callee_gets_its_packet_time_and_clock_without_a_hole_for_a_lost_packet() {
+    for (codec, ptime, ticks, packets) in
+        [(AudioCodec::G722, 30, 240, 20), (AudioCodec::Opus, 20, 960, 30), (AudioCodec::Opus, 40, 1_920, 15)]
+    {
+        let sent = speak(&mut processor(format(codec, 96, ptime)), (0..30).filter(|n| *n != 11));
+        assert_eq!(timestamp_steps(&sent), vec![ticks; packets - 1], "{codec:?}");
+    }
+}
+
+/// The fields are those of RFC 3550 §6.4.1.
+#[test]
+fn each_peer_gets_rtcp_about_its_own_streams() {
+    let sent = speak(&mut processor(format(AudioCodec::G722, 9, 20)), (0..=125).filter(|n| *n != 11));
+    let words = |side| -> Vec<u32> {
+        let report =
+            sent.iter().find(|it| it.side == side && it.component == Component::Rtcp).expect("a report");
+        report.bytes.chunks_exact(4).map(|it| u32::from_be_bytes([it[0], it[1], it[2], it[3]])).collect()
+    };
+    let (sender, ssrc) = (words(CALLEE), read_rtp(&sent[0].bytes).expect("RTP").ssrc);
+    assert_eq!([sender[0], sender[1], sender[5], sender[6]], [0x80C8_0006, ssrc, 126, 126 * 160]);
+    // One of 126 is lost, which is 2/256.
+    let receiver = words(CALLER);
+    assert_eq!([receiver[0], receiver[2], receiver[3], receiver[4]], [0x81C9_0007, 7, 0x0200_0001, 125]);
+}
+
+/// 100 ms are 800 ticks at 8 kHz, and 4,800 beside Opus (RFC 4733 §2.1).
+#[test]
+fn a_digit_keeps_its_duration_at_the_other_clock() {
+    let mut it = processor(format(AudioCodec::Opus, 96, 20));
+    let sent: Vec<_> =
+        (1..=15).flat_map(|n| step(&mut it, CALLER, (n, 0), 101, &[5, 0x8A, 3, 0x20])).collect();
+    let ends: Vec<_> = sent.iter().map(|it| &it.bytes[12..]).filter(|it| it[1] & 0x80 != 0).collect();
+    assert_eq!(ends, [[5, 0x8A, 0x12, 0xC0]; 3]);
+}
+
+#[test]
+fn audio_continues_after_damaged_packets() {
+    for codec in [AudioCodec::G722, AudioCodec::Opus] {
+        let (mut it, mut rng) = (processor(format(codec, 96, 20)), Rng::from_u64(44));
+        let mut send = |n: u16, audio: &[u8]| {
+            step(&mut it, CALLEE, (n, u32::from(n) * codec.clock_rate() / 50), 96, audio)
+        };
+        for n in 0..1_000 {
+            send(n, &(0..rng.below(200)).map(|_| rng.below(256) as u8).collect::<Vec<_>>());
+        }
+        let (mut encoder, mut last) =
+            (Encoder::new(codec, Rate::of(codec, Some(AudioCodec::Pcma))), Vec::new());
+        for n in 1_000..1_100 {
+            let mut audio = Vec::new();
+            encoder.encode(&tone().repeat(if codec == AudioCodec::G722 { 2 } else { 1 }), &mut audio);
+            last = send(n, &audio);
+        }
+        let packet = last.iter().find(|it| it.component == Component::Rtp).expect("audio");
+        let peak = packet.bytes[12..].iter().map(|it| decode(Law::A, *it)).max();
+        assert!(peak.is_some_and(|it| (5_000..11_000).contains(&it)), "{codec:?}: {peak:?}");
+    }
+}
+
+#[test]
+fn the_tones_of_a_digit_in_a_pause_are_not_recorded() {
+    let peak = |is_paused| {
+        let mut it = processor(format(AudioCodec::G722, 9, 20));
+        let file = FileRecording { name: "call.wav".to_owned(), offset: Duration::ZERO };
+        it.attach(Instant::ZERO, 1, Some(&Attachment::Recording(file)));
+        it.attachments().set_paused(is_paused);
+        let digit: Vec<u8> =
+            (0..160).map(|at| codec::encode(Law::A, crate::dtmf::tones::tone('4', at))).collect();
+        for n in 0..100 {
+            it.attachments().set_paused(is_paused && n < 10);
+            step(&mut it, CALLER, (n, u32::from(n) * 160), 8, if n < 10 { &digit } else { &[0xD5; 160] });
+        }
+        let parts = std::iter::from_fn(|| it.poll_output());
+        parts
+            .filter_map(|(_, it)| {
+                if let AttachmentOutput::Part { samples, .. } = it { samples.into_iter().max() } else { None }
+            })
+            .max()
+    };
+    // 8 is the A-law's value nearest to silence.
+    assert!(peak(false) > Some(1_000) && peak(true) == Some(8));
+}

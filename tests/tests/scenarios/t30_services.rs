@@ -1,0 +1,343 @@
+//! Bots, listeners, look-ups, recorders and storage: their protocols, and what happens when they fail.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::process::Command;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use env::Law;
+use serde_json::{Value, json};
+use tests::bot::{Stream, StreamServer};
+use tests::node::Node;
+use tests::record::Record;
+use tests::stack::{Stack, Telephone};
+use tests::{http, small_disk, tone, wait};
+
+use crate::scenarios::t30_contact_centre::await_version;
+use crate::scenarios::t30_flow::{
+    AGENT_HERTZ, CALLER_HERTZ, FIRST_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
+};
+use crate::scenarios::t30_identity::{bind, receive};
+
+const PATIENCE: Duration = Duration::from_secs(20);
+const NUMBER: &str = "+12025550100";
+
+/// A node with one number, a caller at a carrier, and an agent.
+pub(crate) struct Desk {
+    pub node: Node,
+    pub caller: Telephone,
+    pub agent: Telephone,
+}
+
+impl Desk {
+    /// `node` is running. The trunk gets these settings, and its number these targets before the agent.
+    pub fn new(node: Node, settings: &str, targets: &[String]) -> Desk {
+        await_version(&node);
+        let (carrier, agent) = (at(&node, 2), at(&node, 3));
+        let targets: String = targets.iter().map(|it| format!("'{it}', ")).collect();
+        node.apply(&format!(
+            "[[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\nnetworks = ['{}/32']\n\
+             [[trunk]]\nname = 'desk'\naccess.networks = ['{}/32']\n{settings}\n\
+             [[number]]\ne164 = '{NUMBER}'\ntrunk = 'desk'\ndelivery = [{targets}'sip:agent@{agent}']\n",
+            carrier.ip(),
+            agent.ip()
+        ));
+        let caller = Telephone::start(Stack::Sofia, node.dir(), carrier, CALLER_HERTZ, "+12025550111", None);
+        let agent = Telephone::start(Stack::Sofia, node.dir(), agent, AGENT_HERTZ, NUMBER, None);
+        Desk { node, caller, agent }
+    }
+
+    pub fn call(&mut self) {
+        self.caller.console.order(&format!("call <sip:{NUMBER}@{}>", self.node.sip()));
+    }
+
+    pub fn assert_connected(&mut self) {
+        self.agent.console.expect_output("confirmed");
+        assert_two_way_audio(&mut self.caller, &mut self.agent);
+    }
+
+    /// Gives an order to the only call.
+    pub fn order(&self, route: &str, body: &Value) {
+        let calls = self.node.calls().expect("the calls");
+        let path = format!("/v1/calls/{}/{route}", calls[0]["id"].as_str().expect("an id"));
+        let answer = http::request(self.node.http(), "POST", &path, &body.to_string()).expect("an answer");
+        assert_eq!(answer.status, 200, "{path}: {}", answer.body);
+    }
+
+    /// Ends the call, and gives its record.
+    pub fn hang_up(&mut self) -> Record {
+        self.caller.console.order("hangup");
+        self.node.settle(1).remove(0)
+    }
+}
+
+pub(crate) fn at(node: &Node, last: u8) -> SocketAddr {
+    (node.place().address(last), 5060).into()
+}
+
+fn started() -> Node {
+    let mut node = Node::new();
+    node.start();
+    node
+}
+
+fn media(hertz: f64, seconds: u32) -> Value {
+    let audio: Vec<u8> = tone::sine(hertz, seconds * 8_000).map(|it| codec::encode(Law::Mu, it)).collect();
+    json!({ "event": "media", "media": { "payload": BASE64.encode(audio) } })
+}
+
+fn mark(name: &str) -> Value {
+    json!({ "event": "mark", "mark": { "name": name } })
+}
+
+/// The inbound and the outbound track in the next messages.
+fn tracks(stream: &mut Stream, messages: usize) -> [Vec<i16>; 2] {
+    let mut tracks = [Vec::new(), Vec::new()];
+    for (message, _) in (0..messages).map(|_| stream.receive_event("media")) {
+        let audio = BASE64.decode(message["media"]["payload"].as_str().expect("a text")).expect("base64");
+        let track = &mut tracks[usize::from(message["media"]["track"] == "outbound")];
+        track.extend(audio.into_iter().map(|it| codec::decode(Law::Mu, it)));
+    }
+    tracks
+}
+
+/// The messages are those of Twilio's page "WebSocket Messages".
+#[test]
+fn t30_a_bot_gets_its_marks_after_its_audio_or_a_clear_and_the_callers_digits() {
+    let node = started();
+    let (server, target) =
+        (StreamServer::bind(at(&node, 4)), format!("stream:ws://{}/#tier=2", at(&node, 4)));
+    let mut desk = Desk::new(node, "", &[target]);
+    desk.call();
+    let mut bot = server.accept();
+    assert_eq!(bot.receive(), json!({ "event": "connected", "protocol": "Call", "version": "1.0.0" }));
+    let start = bot.receive();
+    assert_eq!((&start["sequenceNumber"], &start["start"]["tracks"]), (&json!("1"), &json!(["inbound"])));
+    assert_eq!(start["start"]["customParameters"]["tier"], "2");
+    desk.caller.record();
+
+    for nonsense in ["", "[", "{\"event\":7}", "{\"event\":\"media\",\"media\":{\"payload\":\"?\"}}"] {
+        bot.send(&nonsense);
+    }
+    bot.send(&media(FIRST_HERTZ, 2));
+    bot.send(&mark("played"));
+    let (played, frames) = bot.receive_event("mark");
+    // The caller's 100 frames of those two seconds came first, but for the 200 ms that a track may lag.
+    assert!(played["mark"]["name"] == "played" && frames >= 85, "{played} after {frames} frames");
+    assert_tone(&desk.caller, FIRST_HERTZ, 10);
+
+    bot.send(&media(SECOND_HERTZ, 120));
+    bot.send(&mark("cleared"));
+    assert_tone(&desk.caller, SECOND_HERTZ, 3);
+    bot.send(&json!({ "event": "clear" }));
+    assert_eq!(bot.receive_event("mark").0["mark"]["name"], "cleared");
+
+    desk.caller.console.order("digits 59");
+    let digits = [(); 2].map(|()| bot.receive_event("dtmf").0["dtmf"].clone());
+    assert_eq!(digits, ["5", "9"].map(|it| json!({ "track": "inbound_track", "digit": it })));
+    assert!(tone::tenths_heard(&tracks(&mut bot, 75)[0], CALLER_HERTZ) >= 5);
+    desk.caller.console.order("hangup");
+    assert_eq!(bot.receive_event("stop").0["stop"]["callSid"], start["start"]["callSid"]);
+}
+
+#[test]
+fn t30_bots_that_are_absent_silent_foreign_flooding_or_gone_leave_the_call_to_the_next_target() {
+    let node = started();
+    let server = StreamServer::bind(at(&node, 4));
+    let targets = [(5, "absent"), (4, "silent"), (4, "foreign"), (4, "flood"), (4, "gone")]
+        .map(|(last, path)| format!("stream:ws://{}/{path}", at(&node, last)));
+    let mut desk = Desk::new(node, "", &targets);
+    desk.call();
+    let _silent = server.connection();
+    server.connection().write_all(b"HTTP/1.1 404 Not Found\r\n\r\n").expect("it is sent");
+    let (mut flooding, minute) = (server.accept(), media(FIRST_HERTZ, 60).to_string());
+    assert!((0..1_000).any(|_| !flooding.send(&minute)), "the node has queued 1,000 minutes");
+    drop(server.accept());
+    desk.assert_connected();
+    let record = desk.hang_up();
+    for why in ["unreachable", "timeout", "refused", "flood", "connection-lost"] {
+        assert!(record.events().contains(&format!("stream-failed:{why}").as_str()), "{why}: {}", record.0);
+    }
+}
+
+#[test]
+fn t30_orders_attach_a_listener_play_a_prompt_and_send_digits() {
+    let node = started();
+    put_prompt_as(&node, "notice.wav", 1);
+    let (server, url) = (StreamServer::bind(at(&node, 4)), format!("ws://{}/", at(&node, 4)));
+    let mut desk = Desk::new(node, "", &[]);
+    desk.call();
+    desk.assert_connected();
+    desk.order("stream", &json!({ "action": "start", "url": url }));
+    let mut listener = server.accept();
+    assert_eq!(listener.receive_event("start").0["start"]["tracks"], json!(["inbound", "outbound"]));
+    listener.send(&media(SECOND_HERTZ, 10));
+    let [inbound, outbound] = tracks(&mut listener, 150);
+    assert!(
+        tone::tenths_heard(&inbound, CALLER_HERTZ) >= 5 && tone::tenths_heard(&outbound, AGENT_HERTZ) >= 5
+    );
+    assert_eq!(tone::tenths_heard(&desk.caller.heard(), SECOND_HERTZ), 0, "a listener can't send audio");
+
+    desk.order("play", &json!({ "prompt": "notice.wav" }));
+    assert_tone(&desk.caller, FIRST_HERTZ, 5);
+    assert_tone(&desk.caller, SECOND_HERTZ, 5);
+    assert_eq!(tone::tenths_heard(&desk.agent.heard(), FIRST_HERTZ), 0);
+    desk.order("digits", &json!({ "digits": "47" }));
+    desk.agent.console.expect_output("digit 4");
+    desk.agent.console.expect_output("digit 7");
+
+    desk.order("stream", &json!({ "action": "stop" }));
+    listener.receive_event("stop");
+    assert_two_way_audio(&mut desk.caller, &mut desk.agent);
+}
+
+/// Reads a POST, and gives its signature and its body.
+fn posted(stream: &TcpStream) -> (String, String) {
+    let (mut reader, mut head) = (BufReader::new(stream), String::new());
+    while !head.ends_with("\r\n\r\n") {
+        assert!(reader.read_line(&mut head).expect("a request") > 0);
+    }
+    let head = head.to_ascii_lowercase();
+    let field = |name: &str| head.lines().find_map(|it| it.strip_prefix(name)).expect("a field").to_owned();
+    let mut body = vec![0; field("content-length: ").parse().expect("a number")];
+    reader.read_exact(&mut body).expect("a body");
+    (field("banyan-signature: "), String::from_utf8(body).expect("UTF-8"))
+}
+
+fn answer_lookup(server: &StreamServer, body: &str) -> (String, String) {
+    let mut stream = server.connection();
+    let request = posted(&stream);
+    // The node closes the connection if the body is too long.
+    let _ = write!(
+        stream,
+        "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+        body.len()
+    );
+    request
+}
+
+#[test]
+fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
+    let node = started();
+    let (server, routed) = (StreamServer::bind(at(&node, 4)), bind(at(&node, 5)));
+    let targets =
+        ["silent", "nonsense", "flood", "good"].map(|it| format!("lookup:http://{}/{it}", at(&node, 4)));
+    let mut desk = Desk::new(node, "delivery.lookup_timeout = '1s'", &targets);
+    desk.call();
+    let _silent = server.connection();
+    answer_lookup(&server, "<html>");
+    answer_lookup(&server, &format!("{}{{\"refuse\":603}}", " ".repeat(4 << 20)));
+    let answer = json!({
+        "targets": [format!("sip:{}", desk.node.sip()), format!("sip:vip@{}", at(&desk.node, 5))],
+        "headers": { "X-Customer": "4711", "X-Split": "a\r\nRoute: <sip:b>", "From": "<sip:c@d>" },
+    });
+    let (signature, body) = answer_lookup(&server, &answer.to_string());
+    let (invite, _) = receive(&routed, "INVITE sip:vip@", || {});
+    assert!(
+        invite.contains("\r\nX-Customer: 4711\r\n") && !invite.contains("sip:b>") && !invite.contains("c@d")
+    );
+    let facts: Value = serde_json::from_str(&body).expect("JSON");
+    assert_eq!([&facts["from"], &facts["to"], &facts["trunk"]], ["+12025550111", NUMBER, "desk"]);
+
+    let key = http::get(desk.node.http(), "/v1/trunks/desk/lookup-key").expect("an answer").body;
+    let key: Value = serde_json::from_str(&key).expect("JSON");
+    let (time, digest) = signature.trim_start_matches("t=").split_once(",v1=").expect("a signature");
+    let script = "import hmac, sys; print(hmac.new(*map(str.encode, sys.argv[1:]), 'sha256').hexdigest())";
+    let signed = [key["key"].as_str().expect("a key"), &format!("{time}.{body}")];
+    let expected = Command::new("python3").args(["-c", script]).args(signed).output().expect("Python runs");
+    assert_eq!(String::from_utf8_lossy(&expected.stdout).trim(), digest);
+
+    // The routed target is silent, so the agent is the fallback.
+    desk.assert_connected();
+    let record = desk.hang_up();
+    assert!(
+        ["lookup-failed", "lookup-target-refused"].iter().all(|it| record.events().contains(it)),
+        "{}",
+        record.0
+    );
+
+    desk.call();
+    answer_lookup(&server, r#"{"refuse":603,"reason":"blocked"}"#);
+    assert!(desk.node.settle(2).iter().any(|it| it.status() == 603 && it.0.to_string().contains("blocked")));
+}
+
+/// Answers the next INVITE for a recorder.
+fn answer_invite(recorder: &std::net::UdpSocket, status: &str, body: &str) {
+    let (invite, from) = receive(recorder, "INVITE", || {});
+    let copied = invite
+        .lines()
+        .filter(|it| ["Via:", "From:", "To:", "Call-ID:", "CSeq:"].iter().any(|name| it.starts_with(name)));
+    let copied: String =
+        copied.map(|it| format!("{it}{}\r\n", if it.starts_with("To:") { ";tag=r" } else { "" })).collect();
+    let at = recorder.local_addr().expect("it is bound");
+    let response = format!(
+        "SIP/2.0 {status}\r\n{copied}Contact: <sip:{at}>\r\nContent-Type: application/sdp\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    recorder.send_to(response.as_bytes(), from).expect("it is sent");
+}
+
+#[test]
+fn t30_recorders_that_are_silent_refuse_or_send_nonsense_end_a_call_only_if_it_requires_one() {
+    for is_required in [false, true] {
+        let node = started();
+        let places = [4, 5, 6].map(|last| at(&node, last));
+        let [_silent, refusing, confused] = places.map(bind);
+        let uris = places.map(|it| format!("sip:{it}"));
+        let uris = &uris[usize::from(is_required)..];
+        let settings = format!(
+            "recording.siprec = {uris:?}\nrecording.siprec_mode = 'fallback'\nrecording.required = {is_required}"
+        );
+        let mut desk = Desk::new(node, &settings, &[]);
+        desk.call();
+        answer_invite(&refusing, "420 Bad Extension", "");
+        answer_invite(&confused, "200 OK", "no session");
+        receive(&confused, "BYE", || {});
+        let record = if is_required {
+            desk.node.settle(1).remove(0)
+        } else {
+            desk.assert_connected();
+            desk.hang_up()
+        };
+        assert_eq!(record.text("hangup_by") == "caller", !is_required, "{}", record.0);
+        assert!(record.events().iter().any(|it| it.starts_with("siprec-failed:")), "{}", record.0);
+    }
+}
+
+/// The call has audio while its storage fails, and its record says so.
+fn assert_survives_its_storage(node: Node) {
+    let mut desk = Desk::new(node, "recording.file = 'wav'", &[]);
+    desk.call();
+    desk.assert_connected();
+    wait::until("the node reports the storage", PATIENCE, || {
+        desk.node.log().contains("a recording can't be stored")
+    });
+    desk.caller.record();
+    assert_tone(&desk.caller, AGENT_HERTZ, 5);
+    let record = desk.hang_up();
+    assert!(record.events().contains(&"recording-delayed"), "{}", record.0);
+}
+
+#[test]
+fn t30_a_call_continues_when_the_disk_of_its_recording_is_full() {
+    let mut node = Node::new();
+    let section = format!("[recording]\ndirectory = '{}/recordings'\n", node.dir().display());
+    node.write_node_file(&(node.default_node_file() + &section));
+    node.spawn_by(&small_disk::launcher_for("recordings", "4k"));
+    node.wait_ready();
+    assert_survives_its_storage(node);
+}
+
+#[test]
+fn t30_a_call_continues_when_the_s3_server_of_its_recording_is_silent() {
+    let mut node = Node::new();
+    let (_silent, keys) = (StreamServer::bind(at(&node, 4)), node.dir().join("s3.key"));
+    std::fs::write(&keys, "mock\nmock\n").expect("a file");
+    let section =
+        format!("[recording]\ns3 = 'http://{}/calls'\ns3_key_file = '{}'\n", at(&node, 4), keys.display());
+    node.write_node_file(&(node.default_node_file() + &section));
+    node.start();
+    assert_survives_its_storage(node);
+}

@@ -1,0 +1,136 @@
+//! A pipecat bot, and a SIPREC recorder made of Kamailio and rtpengine. `cargo xtask prove --only hooks` installs them.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tests::certificate::Authority;
+use tests::console::Console;
+use tests::node::Node;
+use tests::recorder::Recorder;
+use tests::stack::{Stack, Telephone, python_with};
+use tests::{source, tone, wait};
+
+use crate::scenarios::t30_flow::{AGENT_HERTZ, CALLER_HERTZ, SECOND_HERTZ, assert_tone};
+use crate::scenarios::t30_services::{Desk, at};
+use crate::scenarios::t30_tls::section;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+fn start_trusting(node: &mut Node, authority: &Authority) {
+    node.spawn_by(&["env".to_owned(), format!("SSL_CERT_FILE={}", authority.file().display())]);
+    node.wait_ready();
+}
+
+#[test]
+fn t70_a_pipecat_bot_over_tls_gets_audio_and_digits_before_and_after_a_restart() {
+    let mut node = Node::new();
+    let (authority, ip) = (Authority::new(node.dir()), at(&node, 4).ip().to_string());
+    let mut command = python_with("pipecat");
+    command
+        .arg(source::root().join("tests/peers/echo_bot.py"))
+        .args([&ip, "8765"])
+        .arg(authority.issue("bot", &[&ip]));
+    let mut bot = Console::start(&mut command, node.dir().join("bot.log"), "pipecat is installed");
+    assert!(bot.has_output_within(PATIENCE, "Uvicorn running"), "{}", bot.words());
+    start_trusting(&mut node, &authority);
+    let mut desk = Desk::new(node, "", &[format!("stream:wss://{ip}:8765/bot")]);
+    desk.call();
+    for digit in [4, 7] {
+        bot.expect_output("call twilio CA");
+        desk.caller.record();
+        assert_tone(&desk.caller, CALLER_HERTZ, 20);
+        desk.caller.console.order(&format!("digits {digit}"));
+        bot.expect_output(&format!("digit {digit}"));
+        if digit == 4 {
+            desk.node.kill();
+            start_trusting(&mut desk.node, &authority);
+        }
+    }
+    let record = desk.hang_up();
+    assert!(!record.0["events"].to_string().contains("stream-failed"), "{}", record.0);
+}
+
+/// Waits until one stream of the recorder has gained a second of each tone, and no stream both.
+fn assert_recorded(recorder: &Recorder, tones: [f64; 2]) {
+    let tenths = || -> Vec<_> {
+        recorder.streams().iter().map(|it| tones.map(|hertz| tone::tenths_heard(it, hertz))).collect()
+    };
+    let sums = || [0, 1].map(|tone| tenths().iter().map(|it| it[tone]).sum::<usize>());
+    let before = sums();
+    let has_gained = wait::for_some(PATIENCE / 3, || {
+        sums().iter().zip(before).all(|(now, was)| *now >= was + 10).then_some(())
+    });
+    assert!(
+        has_gained.is_some() && tenths().iter().all(|it| it.contains(&0)),
+        "{:?}\n{}",
+        tenths(),
+        recorder.tail()
+    );
+}
+
+/// Waits until the last request of the first dialog has a text.
+fn await_request(recorder: &Recorder, text: &str) {
+    let last = || {
+        // The call to a transfer's target is recorded too, in a dialog of its own.
+        let requests = recorder.requests();
+        let id = requests.first()?.split(' ').nth(1)?.to_owned();
+        requests.into_iter().rfind(|it| it.contains(&id)).filter(|it| it.contains(text))
+    };
+    assert!(wait::for_some(PATIENCE / 3, last).is_some(), "no {text}\n{}", recorder.tail());
+}
+
+fn records(is_secure: bool) {
+    let mut node = Node::new();
+    let (authority, ip) = (Authority::new(node.dir()), at(&node, 4).ip());
+    let recorder = Recorder::start(node.dir(), ip, &authority.issue("recorder.pem", &[&ip.to_string()]));
+    let own = node.sip().ip().to_string();
+    let file = node.default_node_file().replacen("listen = [", &format!("listen = ['tls://{own}:5061', "), 1);
+    node.write_node_file(&(file + &section(&authority.issue("node", &[&own]), &authority.file())));
+    node.start();
+    let uri = if is_secure {
+        format!("sip:srs@{ip}:5061;transport=tls")
+    } else {
+        format!("sip:srs@{ip};transport=udp")
+    };
+    let mut desk = Desk::new(node, &format!("recording.siprec = ['{uri}']"), &[]);
+    desk.call();
+    desk.assert_connected();
+    // Each id in base64 ends with two `=`, which the recorder counts.
+    await_request(&recorder, "senders=4");
+    assert_recorded(&recorder, [CALLER_HERTZ, AGENT_HERTZ]);
+
+    desk.agent.console.order("hold");
+    await_request(&recorder, "senders=2");
+    desk.agent.console.order("resume");
+    await_request(&recorder, "senders=4");
+    desk.node.kill();
+    desk.node.start();
+    assert_recorded(&recorder, [CALLER_HERTZ, AGENT_HERTZ]);
+
+    desk.order("recording", &json!({ "action": "pause" }));
+    let length = || recorder.streams().concat().len();
+    desk.caller.record();
+    assert_tone(&desk.caller, AGENT_HERTZ, 5);
+    let paused = length();
+    assert_tone(&desk.caller, AGENT_HERTZ, 20);
+    assert_eq!(length(), paused);
+    desk.order("recording", &json!({ "action": "resume" }));
+
+    let third = at(&desk.node, 5);
+    let _expert = Telephone::start(Stack::Sofia, desk.node.dir(), third, SECOND_HERTZ, "+12025550122", None);
+    desk.order("transfer", &json!({ "to": format!("sip:expert@{third}") }));
+    await_request(&recorder, "expert");
+    assert_recorded(&recorder, [CALLER_HERTZ, SECOND_HERTZ]);
+    desk.hang_up();
+    await_request(&recorder, "BYE");
+}
+
+#[test]
+fn t70_a_recorder_keeps_one_dialog_through_hold_a_restart_a_pause_and_a_transfer() {
+    records(false);
+}
+
+#[test]
+fn t70_a_recorder_over_tls_decrypts_both_streams() {
+    records(true);
+}
