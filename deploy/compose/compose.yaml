@@ -12,10 +12,10 @@ x-node: &node
   # Calls go to the other nodes, or end, before a node does.
   stop_grace_period: 1h
   read_only: true
-  # Floating addresses are put onto eth0 and announced. For that a process in a container must be root.
+  # Floating addresses are put onto eth0 and announced, and the kernel forwards RTP. For that a process in a container must be root.
   user: "0:0"
   cap_drop: [ALL]
-  cap_add: [NET_ADMIN, NET_RAW, NET_BIND_SERVICE, DAC_OVERRIDE]
+  cap_add: [NET_ADMIN, NET_RAW, NET_BIND_SERVICE, DAC_OVERRIDE, BPF]
 
 services:
   node-1:

@@ -77,11 +77,12 @@ impl Node {
     pub fn default_node_file(&self) -> String {
         let (sip, http) = (self.sip(), self.http());
         let (data, ports, address) = (self.data_dir(), &self.media_ports, self.sip_address);
+        let kernel = if crate::place::is_kernel_forced() { "kernel = \"on\"\n" } else { "" };
         let (id, name) = (self.id, char::from(b'a' + self.id.saturating_sub(1) % 26));
         format!(
             "[node]\nid = {id}\nname = \"{name}\"\ndata_dir = \"{}\"\n\n\
              [sip]\nlisten = [\"udp://{sip}\", \"tcp://{sip}\"]\ndomain = \"banyan.test\"\n\n\
-             [media]\naddress = \"{address}\"\nports = \"{ports}\"\n\n\
+             [media]\naddress = \"{address}\"\nports = \"{ports}\"\n{kernel}\n\
              [http]\nlisten = \"{http}\"\n",
             data.display()
         )

@@ -20,6 +20,10 @@ impl Place {
     /// # Errors
     /// When every block is taken.
     pub fn take() -> io::Result<Self> {
+        if is_kernel_forced() {
+            static ISOLATED: std::sync::Once = std::sync::Once::new();
+            ISOLATED.call_once(crate::netns::isolate);
+        }
         let start = std::process::id() % BLOCKS;
         for step in 0..BLOCKS {
             let block = (start + step) % BLOCKS;
@@ -42,6 +46,11 @@ impl Place {
     pub fn network(&self) -> String {
         format!("{}/24", self.address(0))
     }
+}
+
+/// Whether nodes on loopback get `media.kernel = "on"`, in a network namespace of the test's own.
+pub fn is_kernel_forced() -> bool {
+    std::env::var_os("BANYAN_KERNEL").is_some()
 }
 
 const BLOCKS: u32 = 192 * 256;

@@ -15,7 +15,7 @@ const LAYERS: &[(u8, &[&str])] = &[
     (1, &["auth", "codec", "passport", "sip", "sdp"]),
     (2, &["transaction", "dialog", "media", "trunk", "peer"]),
     (3, &["call"]),
-    (4, &["attachments", "cluster", "transport", "config", "import", "trace"]),
+    (4, &["attachments", "cluster", "ebpf", "transport", "config", "import", "trace"]),
     (5, &["node"]),
     (6, &["acme", "api", "sinks", "simulation"]),
     (7, &["banyan", "tests", "xtask"]),

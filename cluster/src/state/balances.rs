@@ -329,6 +329,11 @@ impl Balances {
         ending.collect()
     }
 
+    /// The end of each running reservation.
+    pub(super) fn ends(&self) -> impl Iterator<Item = (CallId, ClusterTime)> + '_ {
+        self.reserves.iter().filter_map(|(id, reserve)| Some((*id, reserve.ends()?)))
+    }
+
     /// Charges the cost in a call's CDR. Beyond the call's reservation only available money is charged, and the CDR
     /// records that: nobody pays for the time by which a node's failure prolongs a call.
     pub(super) fn settle(&mut self, cdr: &mut Arc<Cdr>, resources: &Resources) {

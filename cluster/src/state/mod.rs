@@ -360,6 +360,11 @@ impl State {
         self.balances.ending(now, ahead_ms, terms)
     }
 
+    /// The time up to which money is set aside, for each answered call that needs it.
+    pub fn paid_ends(&self) -> impl Iterator<Item = (CallId, ClusterTime)> + '_ {
+        self.balances.ends()
+    }
+
     /// Which limit leaves the least money for a call that has a reservation.
     pub fn money_limit(&self, call: CallId) -> call::LimitedBy {
         self.balances.limit_of(call, &self.resources)

@@ -84,6 +84,10 @@ pub(crate) struct Status {
     voters: Option<usize>,
     voters_seen: Option<usize>,
     apply_version: Option<u32>,
+    /// The directions of streams that this node's kernel forwards
+    kernel_rules: Option<usize>,
+    /// The reason why it forwards none
+    kernel_off: Option<String>,
     homes: Option<usize>,
     calls: Option<usize>,
     pub(crate) nodes: Vec<NodeRow>,
@@ -172,7 +176,7 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         let is_alive = state.node(node.config().id).is_some_and(|it| it.alive);
         (state.call_counts().all(), state.homes().len(), state.apply_version(), is_alive)
     });
-    let own = node.config().id;
+    let (own, kernel) = (node.config().id, node.kernel_rules());
     let message = if !has_quorum {
         format!(
             "no quorum: node {own} reaches {seen} of {voters} voters and {} are needed. Nothing is committed and no \
@@ -196,6 +200,8 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         voters: Some(voters),
         voters_seen: Some(seen),
         apply_version: Some(version),
+        kernel_rules: kernel.as_ref().ok().copied(),
+        kernel_off: kernel.err(),
         homes: Some(homes),
         calls: Some(calls),
         nodes: rows(node),

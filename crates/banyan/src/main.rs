@@ -30,6 +30,7 @@ mod prompt;
 mod rate;
 mod recordings;
 mod records;
+mod relay;
 mod repair;
 mod report;
 mod resources;

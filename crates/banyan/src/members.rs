@@ -56,6 +56,7 @@ fn status(client: &Client, format: Format) -> Result {
         Format::Table => {
             say(&headline(&status));
             say(&format!("\n{}", output::table(&nodes, COLUMNS)));
+            say(&format!("\n{}", kernel_path(&status)));
             if nodes.iter().any(is_seated) {
                 say(&format!("\n{}", output::table(&nodes, SEATS)));
             }
@@ -75,6 +76,16 @@ fn status(client: &Client, format: Format) -> Result {
     }
     // Scripts ask this before they go on.
     if status.get("quorum").and_then(Value::as_bool) == Some(true) { Ok(()) } else { Err(Failure::Said(1)) }
+}
+
+/// What the kernel of the node that was asked does for media.
+fn kernel_path(status: &Value) -> String {
+    let (node, rules) = (&status["node"], &status["kernel_rules"]);
+    match status["kernel_off"].as_str() {
+        Some(why) => format!("media of node {node}: relayed by the process, because {why}"),
+        None if rules.is_null() => String::new(),
+        None => format!("media of node {node}: the kernel forwards {rules} direction(s) of streams"),
+    }
 }
 
 /// Whether a node has a zone, or a weight above 1.

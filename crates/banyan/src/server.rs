@@ -549,7 +549,11 @@ pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfi
     .map_err(|error| Failure::No(format!("cannot start the thread for streams: {error}")))?;
     let budget = Some(file.media.transcoded_calls as usize).filter(|it| *it > 0);
     let relay = relay.with_services(Arc::new(services)).with_codec_budget(budget);
-    let mut world = World::system(clock, Arc::new(disk), Arc::new(relay));
+    let relay = match config {
+        Some(config) => crate::relay::with_kernel(relay, file, config),
+        None => Arc::new(relay),
+    };
+    let mut world = World::system(clock, Arc::new(disk), relay);
     world.network = Arc::new(SystemNetwork::with_floating(floating));
     world.resolve = Arc::new(SystemResolve::by(file.sip.dns.clone()));
     let hosts = file.sip.stir.as_ref().map(|stir| stir.hosts.clone()).unwrap_or_default();

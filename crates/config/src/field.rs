@@ -12,7 +12,7 @@ use trunk::settings::{HostPattern, PortRange, StatusPattern, StirPolicy, StirSig
 use trunk::{BodyFormat, FalloutVia, Host, Name, Sasl, SipTarget, Start, TargetSpec, Transport, Word};
 
 use crate::nearest;
-use crate::node::{HomePort, Listen, LogFormat, OnQuorumLoss, Peer, UnknownSources};
+use crate::node::{HomePort, KernelPath, Listen, LogFormat, OnQuorumLoss, Peer, UnknownSources};
 use crate::out::Out;
 use crate::problem::Problems;
 use crate::tree::{Node, Value};
@@ -224,7 +224,7 @@ macro_rules! words {
     )+};
 }
 
-words!(StirSign, UnknownSources, OnQuorumLoss, LogFormat, Start, BodyFormat, Sasl);
+words!(StirSign, UnknownSources, KernelPath, OnQuorumLoss, LogFormat, Start, BodyFormat, Sasl);
 
 const TEXT_BYTES_MAX: usize = 64 << 10;
 

@@ -171,6 +171,8 @@ pub struct MediaSection {
     pub prompts: Option<PathBuf>,
     /// The most calls that decode or encode G.722 or Opus; 0: by the number of cores.
     pub transcoded_calls: u32,
+    /// Whether the kernel forwards plain RTP.
+    pub kernel: KernelPath,
     /// The private networks that tenants' bots, look-ups and recorders may be in.
     pub tenant_networks: Vec<IpNet>,
 }
@@ -332,6 +334,18 @@ words! {
 }
 
 words! {
+    /// Whether the kernel forwards plain RTP.
+    KernelPath {
+        /// Where it can, but never on loopback.
+        Auto = "auto",
+        /// On loopback too.
+        On = "on",
+        /// The process relays all media.
+        Off = "off",
+    }
+}
+
+words! {
     /// The format of log lines.
     LogFormat {
         /// For people.
@@ -377,6 +391,7 @@ impl NodeFile {
                 ports: PortRange { first: 10_000, last: 20_000 },
                 prompts: None,
                 transcoded_calls: 0,
+                kernel: KernelPath::Auto,
                 tenant_networks: Vec::new(),
             },
             cluster: None,
@@ -446,6 +461,7 @@ impl NodeFile {
             v.field("ports", &mut self.media.ports);
             v.field("prompts", &mut self.media.prompts);
             v.number("transcoded_calls", &mut self.media.transcoded_calls, 0..=100_000);
+            v.field("kernel", &mut self.media.kernel);
             v.field("tenant_networks", &mut self.media.tenant_networks);
         });
         v.maybe_table("recording", &mut self.recording, RecordingSection::default, RecordingSection::visit);

@@ -4,7 +4,7 @@
 //! and removes it when the call ends. The relay reports what it detects (an address behind a NAT, a silent side) as
 //! events; statistics are polled.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -319,7 +319,24 @@ pub trait Relay: Send + Sync + 'static {
     /// unless a later call extends it. Entries stay installed, and those bound to an address of `except` go on. Initially
     /// there is no limit.
     fn send_until(&self, until: Instant, except: Exempt);
+
+    /// The number of rules by which the kernel forwards RTP, or the reason why it forwards none.
+    ///
+    /// # Errors
+    /// Only the process relays.
+    fn kernel_rules(&self) -> Result<usize, String> {
+        Err("this relay has no kernel path".to_owned())
+    }
+
+    /// Replaces the kernel's rules of an earlier process with those of the entries that are installed now, in one step.
+    fn adopt_rules(&self) {}
+
+    /// Sets the end of the paid time of each call ([`Tap::call`]) that has one within [`RULE_LIFE`]. No rule outlasts it.
+    fn set_paid_until(&self, _ends: BTreeMap<u64, Instant>) {}
 }
+
+/// The longest time for which the kernel forwards without the process.
+pub const RULE_LIFE: Duration = Duration::from_secs(60);
 
 /// The local addresses at which the relay goes on without a lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -54,6 +54,11 @@ impl Link {
         !matches!(self.transform, Transform::Pass)
     }
 
+    /// Whether it carries RTP unchanged.
+    pub const fn is_plain(&self) -> bool {
+        !self.has_transform() && !self.is_paused && !self.is_cut
+    }
+
     /// What the transform has left out of the source's stream.
     pub fn omitted(&self) -> Option<Omitted> {
         match &self.transform {

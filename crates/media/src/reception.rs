@@ -2,6 +2,7 @@
 
 use machine::Instant;
 
+use crate::offload::Position;
 use crate::packet::RtpHeader;
 
 /// A gap in sequence numbers up to this counts as loss; a larger one as a new beginning (RFC 3550 A.1).
@@ -86,6 +87,27 @@ impl Reception {
     pub fn jitter_us(&self) -> u32 {
         let ticks = u64::from(self.jitter_x16 >> 4);
         u32::try_from(ticks * 1_000_000 / u64::from(self.clock_rate.max(1))).unwrap_or(u32::MAX)
+    }
+
+    /// The state from which the kernel can count on; `None` before the first packet.
+    pub(crate) fn export(&self) -> Option<Position> {
+        let Source { ssrc, base, newest, transit, timestamp, .. } = self.source?;
+        Some(Position { ssrc, base: base as u16, newest, transit, timestamp, jitter_x16: self.jitter_x16 })
+    }
+
+    /// Whether the next packet may confirm a new sequence.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.source.is_some_and(|it| it.confirming.is_some())
+    }
+
+    /// Takes the state after so many packets that the kernel has counted.
+    pub(crate) fn import(&mut self, packets: u64, position: Position, clock_rate: u32) {
+        let Position { ssrc, base, newest, transit, timestamp, jitter_x16 } = position;
+        // The kernel's state is read without a lock, and may be that of a first packet that is half counted.
+        let base = u64::from(base).min(newest);
+        self.source = Some(Source { ssrc, base, newest, transit, timestamp, confirming: None });
+        (self.received, self.jitter_x16, self.clock_rate) =
+            (self.received + packets, jitter_x16, clock_rate.max(1));
     }
 
     /// Starts counting a new source, or one that restarted its sequence numbers.

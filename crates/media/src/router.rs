@@ -16,6 +16,7 @@ use crate::dtmf::reports;
 use crate::endpoint::{Endpoint, EndpointId, Player, UdpEndpoint};
 use crate::events::{Event, Events};
 use crate::link::Link;
+use crate::offload::{Forwarded, Offload};
 use crate::packet::{Component, Packet};
 use crate::processor::Processor;
 use crate::srtp::GROWTH_MAX;
@@ -199,6 +200,21 @@ impl Router {
     ) -> Option<(SocketAddr, usize)> {
         let Endpoint::Udp(destination) = self.endpoints.get_mut(to.index())? else { return None };
         destination.send(now, packet, buffer, &mut self.events).ok()
+    }
+
+    /// The rule for an endpoint's RTP, if that follows one plain link and is not captured.
+    pub fn offload(&self, from: EndpointId) -> Option<Offload> {
+        let mut links = self.links.iter().filter(|link| link.from() == from);
+        let link =
+            links.next().filter(|it| it.is_plain() && links.next().is_none() && self.capture.is_none())?;
+        self.udp(from)?.offload(self.udp(link.to())?)
+    }
+
+    /// Takes the kernel's report of an endpoint's RTP.
+    pub fn forwarded(&mut self, from: EndpointId, forwarded: &Forwarded) {
+        if let Some(Endpoint::Udp(endpoint)) = self.endpoints.get_mut(from.index()) {
+            endpoint.forwarded(forwarded, &mut self.events);
+        }
     }
 
     /// Lets every endpoint report silence and authentication failures.

@@ -1,5 +1,6 @@
 //! A two-sided relayed stream: maps a [`RelayEntry`] to two UDP endpoints and two links, and a playback to a player.
 
+mod offloading;
 mod processing;
 
 use std::net::SocketAddr;

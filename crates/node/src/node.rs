@@ -122,6 +122,14 @@ impl NodeHandle {
         self.parts.site.is_ready()
     }
 
+    /// The number of rules by which the kernel forwards RTP.
+    ///
+    /// # Errors
+    /// The reason why only the process relays.
+    pub fn kernel_rules(&self) -> Result<usize, String> {
+        self.parts.site.world.relay.kernel_rules()
+    }
+
     /// The reason why new calls are not accepted.
     pub fn why_not_ready(&self) -> &'static str {
         let parts = &self.parts;

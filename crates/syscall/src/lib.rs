@@ -1,6 +1,6 @@
 //! The system calls that no safe crate offers in the shape we need: datagrams in batches
 //! (`recvmmsg`, `sendmmsg`), receive buffers, the limit on open files, memory that outlives its process, sockets
-//! for whole frames, and the processor time of another thread.
+//! for whole frames, netlink requests, and the processor time of another thread.
 //!
 //! This is one of the two places in the workspace where `unsafe` is allowed; every block explains why it is sound.
 //! Nothing here knows SIP or RTP.
@@ -24,6 +24,7 @@
 mod address;
 mod limits;
 mod memory;
+pub mod netlink;
 mod packet;
 mod recv;
 mod send;

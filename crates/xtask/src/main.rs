@@ -10,6 +10,7 @@ mod check;
 mod compose;
 mod corpus;
 mod demo;
+mod ebpf;
 mod fuzz;
 mod install;
 mod junit;
@@ -137,6 +138,10 @@ enum Command {
         #[arg(long, default_value_t = 10)]
         minutes: u32,
     },
+    /// Compiles the relay's eBPF program after a change of its source.
+    ///
+    /// Example: cargo xtask ebpf
+    Ebpf,
     /// Format, clippy, documentation, dependency policy and scripts: the stages that only read.
     ///
     /// Example: cargo xtask lint
@@ -181,6 +186,7 @@ fn main() -> ExitCode {
         Command::Museum { arguments } => museum::run(&arguments),
         Command::Package { kinds, program } => package::run(&kinds, program),
         Command::Screenshot { minutes } => demo::screenshot(minutes),
+        Command::Ebpf => ebpf::build(),
         Command::Lint => lint::run(),
     };
     match outcome {

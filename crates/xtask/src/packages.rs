@@ -13,6 +13,7 @@ pub fn tests() -> Result<(), Failure> {
         ("c++", "g++"),
         ("ip", "iproute2"),
         ("nft", "nftables"),
+        ("ethtool", "ethtool"),
         ("svmap", "sipvicious"),
         ("kamailio", "kamailio"),
         ("linphonec", "linphone-cli"),

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use crate::nextest::{self, Tests};
 use crate::shell::{Failure, PROFILE, Run};
 use crate::stages::Stages;
-use crate::{alerts, compose, corpus, fuzz, install, lint, museum, package, packages, scripts, upgrade};
+use crate::{
+    alerts, compose, corpus, ebpf, fuzz, install, lint, museum, package, packages, scripts, upgrade,
+};
 
 /// The length of the stages whose duration varies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +37,8 @@ const WORLDS: &str = "(binary_id(=simulation::suite) | package(=tests) & test(/^
 const BITES: &str = "test(/^bites::|::a_hundred_seeds_|::stored_plans_/)";
 /// The scenarios that need further installations.
 const HOOK_PEERS: &str = "test(/::t70_(hook_peers|service_peers|storage)::/)";
+/// The scenarios with media on loopback, which `prove` runs once more with the kernel path.
+const MEDIA: &str = "test(/^scenarios::(t20_rehome_audio|t30_(audio|contact_centre|digits|flow|libsrtp|prompts|services|srtp|stacks|takeover|transfer)|t60_balance)::/)";
 /// The scenario that needs the program of a release.
 pub const UPGRADE: &str = "test(::t70_upgrade::)";
 
@@ -66,6 +70,8 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         // Each takes minutes. What the fuzz targets assert, seeded tests of each crate assert, too.
         Length::Prove => stages
             .stage("docs", lint::docs)
+            .stage("ebpf", ebpf::check)
+            .stage("kernel", || Tests::new("scenarios", MEDIA).run_with(|run| run.env("BANYAN_KERNEL", "on")))
             .stage("alerts", alerts::check)
             .stage("hooks", || packages::hook_peers().and_then(|()| Tests::new("prove", HOOK_PEERS).run()))
             .stage("install", install::check)

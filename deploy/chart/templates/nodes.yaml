@@ -57,12 +57,13 @@ spec:
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
-            {{- if $file.home }}
-            # A process in a container may set addresses only as root.
+            {{- $kernel := dig "media" "kernel" "auto" $file }}
+            {{- if or $file.home (eq $kernel "on") }}
+            # A process in a container may set addresses and load eBPF only as root.
             runAsUser: 0
             capabilities:
               drop: [ALL]
-              add: [NET_ADMIN, NET_RAW, NET_BIND_SERVICE]
+              add: [NET_ADMIN{{ if $file.home }}, NET_RAW, NET_BIND_SERVICE{{ end }}{{ if ne $kernel "off" }}, BPF{{ end }}]
             {{- else }}
             runAsNonRoot: true
             runAsUser: 10001

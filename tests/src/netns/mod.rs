@@ -4,7 +4,9 @@
 //! left behind, the next one clears away.
 
 mod capture;
+pub mod frame;
 mod hosts;
+mod numbered;
 
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
@@ -17,6 +19,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 pub use capture::{Announcement, Capture, Frame};
 pub use hosts::Hosts;
+pub use numbered::NumberedCalls;
 
 /// A bridge and the hosts on it.
 #[derive(Debug)]
@@ -100,6 +103,13 @@ impl Net {
             enter(&space);
             act()
         })
+    }
+
+    /// Joins two hosts by a cable of their own, which is `eth1` on both.
+    pub fn join(&self, one: &str, other: &str) {
+        let (one, other) = (self.namespace(one), self.namespace(other));
+        ip(&["link", "add", "eth1", "netns", &one, "type", "veth", "peer", "eth1", "netns", &other]);
+        [one, other].iter().for_each(|space| ip(&["-n", space, "link", "set", "eth1", "up"]));
     }
 
     /// Runs a shell script on a host.

@@ -13,6 +13,8 @@ mod t20_emergency;
 mod t20_first_day;
 mod t20_hooks;
 mod t20_keep_floating;
+mod t20_kernel;
+mod t20_kernel_packets;
 mod t20_members;
 mod t20_namespaces;
 mod t20_nat;

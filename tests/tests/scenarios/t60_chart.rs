@@ -37,7 +37,7 @@ fn t60_each_manifest_of_the_chart_is_one_that_kubernetes_takes() {
         assert_eq!((&rights["runAsUser"], &rights["readOnlyRootFilesystem"]), (&0.into(), &true.into()));
         assert_eq!(
             rights["capabilities"]["add"],
-            serde_json::json!(["NET_ADMIN", "NET_RAW", "NET_BIND_SERVICE"])
+            serde_json::json!(["NET_ADMIN", "NET_RAW", "NET_BIND_SERVICE", "BPF"])
         );
         assert_eq!(container["volumeMounts"][1]["subPath"], format!("node-{}.toml", at + 1));
     }

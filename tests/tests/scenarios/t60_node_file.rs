@@ -95,6 +95,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         &["media", "advertise", "media_advertise", "local_networks", "device"],
         "t20_an_interface_of_a_home_has_its_own_device_and_addresses",
     ),
+    ("[media]", &["kernel"], "t20_without_the_kernel_path_the_process_relays_and_says_why"),
     ("[[home]]", &["region"], "t20_a_home_goes_to_the_node_of_its_region"),
     (
         "[media]",

@@ -2,15 +2,11 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::time::Duration;
 
-use socket2::{Domain, Protocol, Socket, Type};
+use syscall::netlink::{self, attribute, attributes};
 
 /// A netlink socket for address requests.
-pub(super) struct Netlink {
-    socket: Socket,
-    sequence: u32,
-}
+pub(super) struct Netlink(netlink::Netlink);
 
 /// An interface, as frames need it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,10 +20,7 @@ pub(super) struct Interface {
 impl Netlink {
     /// Opens it.
     pub(super) fn open() -> io::Result<Netlink> {
-        let socket =
-            Socket::new(Domain::from(AF_NETLINK), Type::RAW.cloexec(), Some(Protocol::from(NETLINK_ROUTE)))?;
-        socket.set_read_timeout(Some(PATIENCE))?;
-        Ok(Netlink { socket, sequence: 0 })
+        netlink::Netlink::route().map(Netlink)
     }
 
     /// Looks an interface up by name.
@@ -36,8 +29,8 @@ impl Netlink {
         let mut text = name.as_bytes().to_vec();
         text.push(0);
         attribute(&mut body, IFLA_IFNAME, &text);
-        let answer = self.ask(RTM_GETLINK, 0, &body)?;
-        let answer = answer.ok_or(io::ErrorKind::NotFound)?;
+        let answer = self.0.ask(RTM_GETLINK, 0, &body)?;
+        let answer = answer.first().ok_or(io::ErrorKind::NotFound)?;
         let index = answer.get(4..8).and_then(|it| <[u8; 4]>::try_from(it).ok()).map(u32::from_ne_bytes);
         let hardware = attributes(answer.get(LINK_HEAD..).unwrap_or_default())
             .find(|(kind, _)| *kind == IFLA_ADDRESS)
@@ -58,54 +51,16 @@ impl Netlink {
             lifetime.extend_from_slice(&number.to_ne_bytes());
         }
         attribute(&mut body, IFA_CACHEINFO, &lifetime);
-        self.ask(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, &body).map(drop)
+        self.0.ask(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, &body).map(drop)
     }
 
     /// Takes an address off an interface; one that is not there counts as taken off.
     pub(super) fn take(&mut self, interface: Interface, address: IpAddr) -> io::Result<()> {
-        match self.ask(RTM_DELADDR, 0, &address_body(interface, address)) {
+        match self.0.ask(RTM_DELADDR, 0, &address_body(interface, address)) {
             Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => Ok(()),
             result => result.map(drop),
         }
     }
-
-    /// Sends a request; gives the body of the answer if it is more than an acknowledgement.
-    fn ask(&mut self, kind: u16, flags: u16, body: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        self.sequence += 1;
-        let length = u32::try_from(HEAD + body.len()).map_err(|_| io::ErrorKind::InvalidInput)?;
-        let mut request = length.to_ne_bytes().to_vec();
-        request.extend_from_slice(&kind.to_ne_bytes());
-        request.extend_from_slice(&(NLM_F_REQUEST | NLM_F_ACK | flags).to_ne_bytes());
-        request.extend_from_slice(&self.sequence.to_ne_bytes());
-        request.extend_from_slice(&[0; 4]);
-        request.extend_from_slice(body);
-        self.socket.send(&request)?;
-        let (mut found, mut buffer) = (None, vec![0; 32 << 10]);
-        loop {
-            let length = io::Read::read(&mut &self.socket, &mut buffer)?;
-            let mut rest = buffer.get(..length).unwrap_or_default();
-            while let Some((kind, sequence, body, next)) = message(rest) {
-                rest = next;
-                if sequence != self.sequence {
-                    continue;
-                }
-                if kind != NLMSG_ERROR {
-                    found = Some(body.to_vec());
-                    continue;
-                }
-                let code = body.first_chunk().map_or(0, |code| i32::from_ne_bytes(*code));
-                return if code == 0 { Ok(found) } else { Err(io::Error::from_raw_os_error(-code)) };
-            }
-        }
-    }
-}
-
-/// The first message of some bytes (nlmsghdr): its kind, sequence and body, and what follows it.
-fn message(bytes: &[u8]) -> Option<(u16, u32, &[u8], &[u8])> {
-    let length = usize::try_from(u32::from_ne_bytes(*bytes.first_chunk()?)).ok()?;
-    let kind = u16::from_ne_bytes(bytes.get(4..6)?.try_into().ok()?);
-    let sequence = u32::from_ne_bytes(bytes.get(8..12)?.try_into().ok()?);
-    Some((kind, sequence, bytes.get(HEAD..length)?, bytes.get(aligned(length)..).unwrap_or_default()))
 }
 
 /// ifaddrmsg, and the address itself.
@@ -122,44 +77,12 @@ fn address_body(interface: Interface, address: IpAddr) -> Vec<u8> {
     body
 }
 
-/// Appends an attribute (rtattr).
-fn attribute(body: &mut Vec<u8>, kind: u16, value: &[u8]) {
-    let length = u16::try_from(ATTRIBUTE_HEAD + value.len()).unwrap_or(u16::MAX);
-    body.extend_from_slice(&length.to_ne_bytes());
-    body.extend_from_slice(&kind.to_ne_bytes());
-    body.extend_from_slice(value);
-    body.resize(aligned(body.len()), 0);
-}
-
-/// The attributes of a body.
-fn attributes(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
-    std::iter::from_fn(move || {
-        let length = usize::from(u16::from_ne_bytes(*rest.first_chunk()?));
-        let kind = u16::from_ne_bytes(rest.get(2..4)?.try_into().ok()?);
-        let value = rest.get(ATTRIBUTE_HEAD..length)?;
-        rest = rest.get(aligned(length)..).unwrap_or_default();
-        Some((kind, value))
-    })
-}
-
-fn aligned(length: usize) -> usize {
-    length.next_multiple_of(4)
-}
-
 /// The kernel's lifetime for an address that is not renewed, so that the addresses of a killed guard expire.
 const LIFETIME_S: u32 = 3;
-const PATIENCE: Duration = Duration::from_secs(1);
 
-const HEAD: usize = 16;
 const LINK_HEAD: usize = 16;
-const ATTRIBUTE_HEAD: usize = 4;
-const AF_NETLINK: i32 = 16;
-const NETLINK_ROUTE: i32 = 0;
 const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
-const NLMSG_ERROR: u16 = 2;
-const NLM_F_REQUEST: u16 = 0x1;
-const NLM_F_ACK: u16 = 0x4;
 const NLM_F_REPLACE: u16 = 0x100;
 const NLM_F_CREATE: u16 = 0x400;
 const RTM_GETLINK: u16 = 18;

@@ -187,6 +187,18 @@ impl Latch {
         std::mem::replace(&mut remote.rtcp, from) != from
     }
 
+    /// Whether any packet from this host can be admitted.
+    pub fn knows(&self, host: IpAddr) -> bool {
+        self.latchable == Some(host) || self.remote.is_some_and(|it| it.rtp.ip() == host)
+    }
+
+    /// Records packets from the address in use that the kernel has forwarded.
+    pub fn forwarded(&mut self, now: Instant, ssrc: u32) {
+        let Some(from) = self.destination(Component::Rtp) else { return };
+        self.ports.accepts(from, from, ssrc);
+        self.accept_rtp(now, from, Some(ssrc), Admission::Expected);
+    }
+
     pub const fn remote(&self) -> Option<RelayRemote> {
         self.remote
     }

@@ -51,6 +51,11 @@ impl Silence {
         self.since
     }
 
+    /// Whether the peer is known to be silent.
+    pub const fn is_reported(&self) -> bool {
+        self.is_reported
+    }
+
     pub fn deadline(&self) -> Option<Instant> {
         self.limit
             .filter(|_| self.is_expected && !self.is_reported && !self.is_announced)

@@ -4,6 +4,7 @@ use env::{RelayKind, SideFigures};
 use machine::Instant;
 
 use crate::mos::{Impairment, score};
+use crate::offload::Forwarded;
 use crate::packet::RtpHeader;
 use crate::reception::Reception;
 use crate::verdict::DropReason;
@@ -31,6 +32,20 @@ impl Statistics {
     pub fn received_rtp(&mut self, now: Instant, header: &RtpHeader, clock_rate: u32) {
         self.reception.received(now, header, clock_rate);
         self.g729_packets += u64::from(header.payload == G729);
+    }
+
+    /// Counts what the kernel has received and relayed.
+    pub fn forwarded(&mut self, it: &Forwarded, clock_rate: u32) {
+        self.counters.last_at = self.counters.last_at.max(Some(it.last_at));
+        self.counters.packets += it.packets;
+        self.counters.relayed += it.packets;
+        self.counters.bytes += it.bytes;
+        self.g729_packets += it.g729_packets;
+        self.reception.import(it.packets, it.position, clock_rate);
+    }
+
+    pub const fn reception(&self) -> &Reception {
+        &self.reception
     }
 
     pub const fn received_rtcp(&mut self, now: Instant) {

@@ -1,6 +1,6 @@
 //! The endpoint for one peer on a pair of UDP ports: its latch, SRTP context, silence timer and statistics.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use env::{RelayKind, RelayRemote, SideConfig, SideFigures, SrtpMark};
@@ -12,6 +12,7 @@ use super::silence::Silence;
 use super::srtp_context::SrtpContext;
 use super::statistics::Statistics;
 use crate::events::{Event, Events};
+use crate::offload::{Forwarded, Offload, Position};
 use crate::packet::{Component, Packet, is_rtcp, read_rtp};
 use crate::srtp::Refused;
 use crate::verdict::DropReason;
@@ -211,6 +212,40 @@ impl UdpEndpoint {
     /// The peer's RTP address, while the peer keeps sending from exactly that address.
     pub fn steady(&self, now: Instant) -> Option<SocketAddr> {
         self.latch.steady().filter(|_| now.since(self.silence.since()) <= STEADY_WITHIN)
+    }
+
+    /// The rule for this peer's RTP to another, if neither endpoint needs to see the packets.
+    pub fn offload(&self, to: &UdpEndpoint) -> Option<Offload> {
+        let RelayKind::Rtp { clock_rate } = self.kind else { return None };
+        let (source, destination) = (self.remote()?.rtp, to.remote()?.rtp);
+        let is_watched = self.silence.is_reported() || self.statistics.reception().is_in_doubt();
+        let is_plain =
+            to.receives && !self.uses_srtp() && !to.uses_srtp() && !destination.ip().is_unspecified();
+        (is_plain && !is_watched).then_some(Offload {
+            source,
+            receiver: self.local,
+            sender: to.local,
+            destination,
+            clock_rate,
+        })
+    }
+
+    pub fn position(&self) -> Option<Position> {
+        self.statistics.reception().export()
+    }
+
+    /// Takes the kernel's report.
+    pub fn forwarded(&mut self, it: &Forwarded, events: &mut Events) {
+        let RelayKind::Rtp { clock_rate } = self.kind else { return };
+        self.statistics.forwarded(it, clock_rate);
+        self.latch.forwarded(it.last_at, it.position.ssrc);
+        if self.silence.received(it.last_at, it.last_payload == COMFORT_NOISE) {
+            events.push(self.id, Event::Resumed);
+        }
+    }
+
+    pub fn knows(&self, host: IpAddr) -> bool {
+        self.latch.knows(host)
     }
 
     pub fn remote(&self) -> Option<RelayRemote> {

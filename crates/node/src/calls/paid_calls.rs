@@ -1,6 +1,9 @@
 //! Calls that are limited by credit: reserves more for running calls, and ends a call whose reservation runs out. The
 //! node that has the call does this, so it continues after a takeover.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use call::{CallId, Input, LimitedBy};
 
 use crate::calls::actor::call::Msg;
@@ -11,9 +14,12 @@ use crate::site::Site;
 const RENEW_MS: u64 = 30_000;
 /// A call is ended this long before its credit runs out, because every started second is charged.
 const END_MS: u64 = 500;
+/// The relay learns of an end this long before a rule could reach it.
+const AHEAD: Duration = Duration::from_secs(2);
 
 /// Renews or ends the credit-limited calls of this node.
 pub(crate) fn tend(site: &Site, calls: &Dispatcher) {
+    limit_rules(site, calls);
     let now = site.cluster.cluster().time();
     let mut ending = site.cluster.read(|state| state.paid_until(now, RENEW_MS));
     ending.retain(|(id, ..)| calls.has(id.original()));
@@ -30,4 +36,19 @@ pub(crate) fn tend(site: &Site, calls: &Dispatcher) {
         };
         calls.tell(id.original(), Msg::input(Input::Hangup(reason)));
     }
+}
+
+/// Tells the relay when paid time ends, since the kernel goes on forwarding if this process dies.
+pub(crate) fn limit_rules(site: &Site, calls: &Dispatcher) {
+    if site.world.relay.kernel_rules().is_err() {
+        return;
+    }
+    let (now, time) = (site.now(), site.cluster.cluster().time());
+    let mut all: Vec<_> = site.cluster.read(|state| state.paid_ends().collect());
+    // The earliest of a call's reservations comes last, and stays in the map.
+    all.sort_by_key(|(_, end)| std::cmp::Reverse(*end));
+    let left =
+        all.into_iter().map(|(id, end)| (id.original(), Duration::from_millis(end.0.saturating_sub(time.0))));
+    let near = left.filter(|(id, left)| *left < env::RULE_LIFE + AHEAD && calls.has(*id));
+    site.world.relay.set_paid_until(near.map(|(id, left)| (id.0, now + left)).collect::<BTreeMap<_, _>>());
 }

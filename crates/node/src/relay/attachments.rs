@@ -9,7 +9,7 @@ use env::{
 };
 use media::RelaySession;
 
-use super::{Shared, SharedSession, lock};
+use super::{Relayed, Shared, SharedSession, lock};
 
 /// The open files and streams of all sessions.
 #[derive(Default)]
@@ -64,7 +64,7 @@ impl Consumers {
 /// The way from one file or stream back to its session.
 struct Way {
     shared: Weak<Shared>,
-    session: Weak<Mutex<Option<RelaySession>>>,
+    session: Weak<Mutex<Option<Relayed>>>,
     id: RelayId,
     number: u16,
 }

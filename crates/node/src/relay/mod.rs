@@ -5,9 +5,11 @@
 //! receives a packet, gets the session's verdict and sends. Each session has its own lock, which both sides hold for
 //! one packet or one update, so an update is in effect as soon as it returns.
 //!
-//! A stream that decodes or encodes moves to one of the codec threads, so that plain streams never wait for it.
+//! A stream that decodes or encodes moves to one of the codec threads, so that plain streams never wait for it. The kernel forwards the RTP of
+//! plain streams where it can (`kernel.rs`).
 
 mod attachments;
+mod kernel;
 mod prompts;
 mod shard;
 mod sockets;
@@ -20,7 +22,7 @@ use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use env::{
     Attachment, AttachmentServices, Clock, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId,
@@ -29,6 +31,7 @@ use env::{
 use machine::Instant;
 use media::RelaySession;
 
+use kernel::{Kernel, Relayed};
 use prompts::Prompts;
 pub use prompts::read as read_prompt;
 use shard::{Change, Shard};
@@ -47,6 +50,8 @@ pub struct SocketRelay {
     entries: Mutex<BTreeMap<RelayId, Installed>>,
     floating: BTreeSet<IpAddr>,
     prompts: Arc<Prompts>,
+    /// The reason why there is no kernel path.
+    no_kernel: String,
 }
 
 /// The state that all threads and the control side share.
@@ -60,6 +65,7 @@ struct Shared {
     /// The RTP capture buffer, if capture is on.
     sound: Option<Arc<Sound>>,
     consumers: attachments::Consumers,
+    kernel: OnceLock<Kernel>,
 }
 
 impl Shared {
@@ -75,7 +81,7 @@ impl Shared {
 }
 
 /// A session shared by the control side and a thread; `None` once its entry is removed.
-type SharedSession = Arc<Mutex<Option<RelaySession>>>;
+type SharedSession = Arc<Mutex<Option<Relayed>>>;
 
 /// An entry as the control side knows it.
 #[derive(Clone)]
@@ -124,6 +130,7 @@ impl SocketRelay {
             entries,
             floating,
             prompts,
+            no_kernel: "it is not set up".to_owned(),
         })
     }
 
@@ -136,6 +143,19 @@ impl SocketRelay {
     /// Sets what stores recordings and connects streams.
     pub fn with_services(self, services: Arc<dyn AttachmentServices>) -> SocketRelay {
         self.shared.consumers.services.get_or_init(|| services);
+        self
+    }
+
+    /// Lets the kernel forward plain streams, or notes why it can't. No other node can hold the addresses in `own`.
+    pub fn with_kernel(
+        mut self,
+        forwarder: Result<ebpf::Forwarder, String>,
+        own: BTreeSet<IpAddr>,
+    ) -> SocketRelay {
+        match forwarder {
+            Ok(it) => _ = self.shared.kernel.get_or_init(|| Kernel::new(it, Arc::clone(&self.clock), own)),
+            Err(why) => self.no_kernel = why,
+        }
         self
     }
 
@@ -169,23 +189,20 @@ impl SocketRelay {
         let (now, is_costly) = (self.clock.now(), entry.audio.as_ref().is_some_and(|it| it.is_costly()));
         let session = match old {
             Some(old) if keep_session => {
-                lock(&old.session)
-                    .iter_mut()
-                    .zip([entry])
-                    .for_each(|(session, entry)| session.update(now, entry));
+                if let Some(session) = lock(&old.session).as_mut() {
+                    session.withdraw_all(&self.shared);
+                    session.update(now, entry);
+                }
                 Arc::clone(&old.session)
             }
             old => {
                 old.into_iter().for_each(|old| drop(self.end(id, old)));
                 let session = RelaySession::new(now, id, entry);
-                Arc::new(Mutex::new(Some(if self.shared.sound.is_some() {
-                    session.with_capture()
-                } else {
-                    session
-                })))
+                let session = if self.shared.sound.is_some() { session.with_capture() } else { session };
+                Arc::new(Mutex::new(Some(Relayed::new(session))))
             }
         };
-        let is_processed = lock(&session).as_ref().is_some_and(RelaySession::is_processed);
+        let is_processed = lock(&session).as_ref().is_some_and(|it| it.is_processed());
         let new = Installed { session, sockets, is_processed, is_costly };
         match old.filter(|old| keep_session && Arc::ptr_eq(&old.sockets, &new.sockets)) {
             Some(old) if (old.is_processed, old.is_costly) == (is_processed, is_costly) => {
@@ -214,8 +231,9 @@ impl SocketRelay {
     }
 
     /// Ends a session with its files and streams. Its thread drops any further packets.
-    fn end(&self, id: RelayId, installed: &Installed) -> Option<RelaySession> {
+    fn end(&self, id: RelayId, installed: &Installed) -> Option<Relayed> {
         let mut session = lock(&installed.session).take()?;
+        session.withdraw_all(&self.shared);
         if installed.is_processed {
             session.detach_all(self.clock.now());
             self.deliver(id, installed, &mut session);
@@ -233,6 +251,7 @@ impl SocketRelay {
     fn change(&self, id: RelayId, change: impl FnOnce(&mut RelaySession, Instant)) -> Option<Installed> {
         let mut installed = lock(&self.entries).get(&id).cloned()?;
         let is_processed = lock(&installed.session).as_mut().map(|session| {
+            session.withdraw_all(&self.shared);
             change(session, self.clock.now());
             self.deliver(id, &installed, session);
             session.is_processed()
@@ -275,8 +294,10 @@ impl Relay for SocketRelay {
 
     fn figures(&self, id: RelayId) -> Option<RelayFigures> {
         let session = Arc::clone(&lock(&self.entries).get(&id)?.session);
-        let session = lock(&session);
-        session.as_ref().map(RelaySession::figures)
+        let mut session = lock(&session);
+        let session = session.as_mut()?;
+        session.read(&self.shared);
+        Some(session.figures())
     }
 
     fn recorded(&self, id: RelayId, side: RelaySide, mark: SrtpMark) {
@@ -324,6 +345,24 @@ impl Relay for SocketRelay {
     fn send_until(&self, until: Instant, except: Exempt) {
         *lock(&self.shared.except) = except;
         self.shared.until.store(until.as_nanos(), Ordering::SeqCst);
+        self.shared.kernel.get().into_iter().for_each(|it| it.renew(&self.shared));
+    }
+
+    fn kernel_rules(&self) -> Result<usize, String> {
+        self.shared.kernel.get().ok_or_else(|| self.no_kernel.clone())?.rules()
+    }
+
+    fn adopt_rules(&self) {
+        let Some(kernel) = self.shared.kernel.get() else { return };
+        let sessions: Vec<_> = lock(&self.entries).values().map(|it| Arc::clone(&it.session)).collect();
+        for session in sessions {
+            lock(&session).iter_mut().for_each(|it| it.adopt(&self.shared, self.clock.now()));
+        }
+        kernel.start();
+    }
+
+    fn set_paid_until(&self, ends: BTreeMap<u64, Instant>) {
+        self.shared.kernel.get().into_iter().zip([ends]).for_each(|(it, ends)| it.set_paid_until(ends));
     }
 }
 

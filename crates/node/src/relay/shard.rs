@@ -258,7 +258,14 @@ impl Worker {
         }
         let mut session = lock(&stream.session);
         let Some(session) = session.as_mut() else { return true };
+        let has_rules = session.has_rules();
+        if has_rules && which.component() == Component::Rtp && session.knows(which.side(), from.ip()) {
+            session.withdraw(&self.shared, which.side());
+        }
         let verdict = session.received(now, which.side(), which.component(), from, buffer, length);
+        if has_rules {
+            session.withdraw_outdated(&self.shared);
+        }
         while let Some(event) = session.poll_event() {
             lock(&self.shared.events).push(event);
         }
@@ -370,20 +377,22 @@ impl Worker {
         });
     }
 
-    /// Lets every session detect silence, and connects the sockets of steady peers.
+    /// Lets every session detect silence, and gives steady peers a rule or a connected socket.
     fn sweep(&mut self, now: Instant, buffer: &mut [u8]) {
+        self.shared.kernel.get().into_iter().for_each(|it| it.renew(&self.shared));
         for index in 0..self.streams.len() {
             let Some(Some(stream)) = self.streams.get_mut(index) else { continue };
             let is_new = std::mem::take(&mut stream.is_new);
             let steady = match lock(&stream.session).as_mut() {
                 None => continue,
                 Some(session) => {
-                    session.handle_timeout(now);
+                    session.sweep(&self.shared, now);
                     while let Some(event) = session.poll_event() {
                         lock(&self.shared.events).push(event);
                     }
-                    [RelaySide::Ingress, RelaySide::Egress]
-                        .map(|side| (side, session.steady(now, side).filter(|_| !is_new)))
+                    [RelaySide::Ingress, RelaySide::Egress].map(|side| {
+                        (side, session.steady(now, side).filter(|_| !is_new && !session.has_rule(side)))
+                    })
                 }
             };
             for (side, peer) in steady {

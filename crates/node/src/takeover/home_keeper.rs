@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 
 use crate::admission::overload::Overload;
 use crate::calls::dispatcher::Dispatcher;
+use crate::calls::paid_calls;
 use crate::routing::switch::Switch;
 use crate::sip::bindings::{ExpiringAddresses, Located};
 use crate::sip::source_names::SourceNames;
@@ -260,6 +261,12 @@ impl HomeKeeper {
         if self.site.world.addresses.is_some() {
             // Rebuilt calls must bind their media ports before the address attracts their packets.
             self.calls.settle().await;
+        }
+        if config.name.as_str() == self.site.config.name && self.site.world.relay.kernel_rules().is_ok() {
+            // Before any new call gets a port that a rule of the last process has.
+            self.calls.settle().await;
+            paid_calls::limit_rules(&self.site, &self.calls);
+            self.site.world.relay.adopt_rules();
         }
         if self.homes.get(home.id).is_none() || !self.still_holds(held) {
             self.leave(home.id).await;

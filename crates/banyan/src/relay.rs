@@ -1,0 +1,37 @@
+//! The media relay as the node file describes it.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use config::node::{KernelPath, NodeFile};
+use ebpf::{FilterId, Forwarder};
+use env::Relay as _;
+use node::NodeConfig;
+use node::relay::SocketRelay;
+
+/// Adds the kernel path to a server's relay, and logs why if there is none.
+pub fn with_kernel(relay: SocketRelay, file: &NodeFile, config: &NodeConfig) -> Arc<SocketRelay> {
+    let home = config.own_home().ok();
+    let own: BTreeSet<IpAddr> = home.iter().flat_map(|it| &it.interfaces).map(|it| it.media).collect();
+    let is_loopback = own.iter().chain(config.floating.iter().map(|it| &it.address)).all(IpAddr::is_loopback);
+    let (id, mode) = (FilterId::of((file.media.address, file.media.ports.first).into()), file.media.kernel);
+    let forwarder = match mode {
+        KernelPath::Off => Err("media.kernel is \"off\"".to_owned()),
+        KernelPath::Auto if is_loopback => {
+            Err("media.kernel = \"auto\" does not attach to loopback".to_owned())
+        }
+        _ if config.sound.is_some() => Err("trace.sound_bytes needs every packet".to_owned()),
+        _ => Forwarder::load(id, mode == KernelPath::On),
+    };
+    if forwarder.is_err() {
+        Forwarder::remove_filters(id);
+    }
+    let relay = Arc::new(relay.with_kernel(forwarder, own));
+    match relay.kernel_rules() {
+        Ok(_) => tracing::info!("the kernel forwards plain RTP"),
+        Err(why) if mode == KernelPath::On => tracing::warn!("the process relays all media: {why}"),
+        Err(why) => tracing::info!("the process relays all media: {why}"),
+    }
+    relay
+}

@@ -1,0 +1,138 @@
+//! The interface by which a peer is reached, from the kernel's tables. The program looks up the next hop itself, for each packet.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use machine::Instant;
+use syscall::netlink::{DUMP, Netlink, attribute, attributes};
+
+/// A network interface.
+#[derive(Debug)]
+pub(crate) struct Interface {
+    pub index: u32,
+    pub name: String,
+    /// Its `ARPHRD_` type.
+    kind: u16,
+}
+
+impl Interface {
+    /// Reads an ifinfomsg with its attributes.
+    fn read(body: &[u8]) -> Option<Interface> {
+        let (&[_, _, k0, k1, i0, i1, i2, i3, ..], rest) = body.split_first_chunk::<16>()?;
+        let (_, name) = attributes(rest).find(|(kind, _)| *kind == IFLA_IFNAME)?;
+        let name = String::from_utf8_lossy(name).trim_end_matches('\0').to_owned();
+        Some(Interface {
+            index: u32::from_ne_bytes([i0, i1, i2, i3]),
+            name,
+            kind: u16::from_ne_bytes([k0, k1]),
+        })
+    }
+
+    pub fn all() -> io::Result<Vec<Interface>> {
+        Ok(Netlink::route()?
+            .ask(RTM_GETLINK, DUMP, &[0; 16])?
+            .iter()
+            .filter_map(|it| Interface::read(it))
+            .collect())
+    }
+}
+
+/// The routes that were looked up lately.
+pub(crate) struct Routes {
+    netlink: Netlink,
+    takes_loopback: bool,
+    has_ipsec: bool,
+    expires_at: Instant,
+    routes: BTreeMap<(IpAddr, IpAddr), Option<Arc<Interface>>>,
+    interfaces: BTreeMap<u32, Option<Arc<Interface>>>,
+}
+
+impl Routes {
+    pub fn open(takes_loopback: bool) -> io::Result<Routes> {
+        let (netlink, (routes, interfaces)) = (Netlink::route()?, Default::default());
+        Ok(Routes {
+            netlink,
+            takes_loopback,
+            has_ipsec: has_ipsec(),
+            expires_at: Instant::ZERO,
+            routes,
+            interfaces,
+        })
+    }
+
+    pub fn obstacle(&self) -> Option<&'static str> {
+        self.has_ipsec.then_some("this host has IPsec policies, which the kernel path would bypass")
+    }
+
+    /// The interface towards a peer, if the program can receive and send there.
+    pub fn to(&mut self, now: Instant, local: IpAddr, peer: IpAddr) -> Option<Arc<Interface>> {
+        if now >= self.expires_at {
+            (self.routes, self.interfaces) = Default::default();
+            (self.has_ipsec, self.expires_at) = (has_ipsec(), now + LIFE);
+        }
+        if self.has_ipsec {
+            return None;
+        }
+        if let Some(known) = self.routes.get(&(local, peer)) {
+            return known.clone();
+        }
+        let found = self.look_up(local, peer).and_then(|index| self.interface(index));
+        self.routes.insert((local, peer), found.clone());
+        found
+    }
+
+    /// The interface of a route to one host, without encapsulation.
+    fn look_up(&mut self, local: IpAddr, peer: IpAddr) -> Option<u32> {
+        let octets = |ip| match ip {
+            IpAddr::V4(ip) => ip.octets().to_vec(),
+            IpAddr::V6(ip) => ip.octets().to_vec(),
+        };
+        let (family, bits) = if peer.is_ipv4() { (AF_INET, 32) } else { (AF_INET6, 128) };
+        let mut body = vec![family, bits, bits, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        attribute(&mut body, RTA_DST, &octets(peer));
+        attribute(&mut body, RTA_SRC, &octets(local));
+        let route = self.netlink.ask(RTM_GETROUTE, 0, &body).ok()?.pop()?;
+        let (&[_, _, _, _, _, _, _, kind, ..], rest) = route.split_first_chunk::<12>()?;
+        let find = |wanted| attributes(rest).find(|(kind, _)| *kind == wanted).map(|(_, value)| value);
+        let index = u32::from_ne_bytes(*find(RTA_OIF)?.first_chunk()?);
+        (matches!(kind, RTN_UNICAST | RTN_LOCAL) && find(RTA_ENCAP).is_none()).then_some(index)
+    }
+
+    fn interface(&mut self, index: u32) -> Option<Arc<Interface>> {
+        let Routes { netlink, interfaces, takes_loopback, .. } = self;
+        let read = || {
+            let body = [[0; 4], index.to_ne_bytes(), [0; 4], [0; 4]];
+            let found = Interface::read(&netlink.ask(RTM_GETLINK, 0, body.as_flattened()).ok()?.pop()?)?;
+            (found.kind == ARPHRD_ETHER || (found.kind == ARPHRD_LOOPBACK && *takes_loopback))
+                .then(|| Arc::new(found))
+        };
+        interfaces.entry(index).or_insert_with(read).clone()
+    }
+}
+
+/// A kernel without IPsec gives no socket.
+fn has_ipsec() -> bool {
+    Netlink::xfrm()
+        .and_then(|mut it| it.ask(XFRM_MSG_GETPOLICY, DUMP, &[0; 64]))
+        .is_ok_and(|it| !it.is_empty())
+}
+
+const LIFE: Duration = Duration::from_secs(1);
+
+const AF_INET: u8 = 2;
+const AF_INET6: u8 = 10;
+const ARPHRD_ETHER: u16 = 1;
+const ARPHRD_LOOPBACK: u16 = 772;
+const IFLA_IFNAME: u16 = 3;
+const RTA_DST: u16 = 1;
+const RTA_SRC: u16 = 2;
+const RTA_OIF: u16 = 4;
+const RTA_ENCAP: u16 = 22;
+const RTM_GETLINK: u16 = 18;
+const RTM_GETROUTE: u16 = 26;
+const RTN_UNICAST: u8 = 1;
+const RTN_LOCAL: u8 = 2;
+const XFRM_MSG_GETPOLICY: u16 = 21;

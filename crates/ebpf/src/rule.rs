@@ -1,0 +1,105 @@
+//! `struct address` and `struct rule` of `bpf/relay.c`, as bytes.
+
+use std::net::{IpAddr, SocketAddr};
+
+use machine::Instant;
+use media::{Forwarded, Offload, Position};
+use rustix::time::{ClockId, clock_gettime};
+
+pub(crate) type Key = [u8; 20];
+pub(crate) type Value = [u8; 152];
+
+/// Converts between the node's clock and the kernel's.
+#[derive(Clone, Copy, Debug)]
+pub struct Clocks {
+    /// The kernel's time at which the node's clock read zero.
+    origin_ns: u64,
+}
+
+impl Clocks {
+    /// Reads the kernel's clock and then the node's, so that a converted deadline is never late.
+    pub fn compare(now: impl FnOnce() -> Instant) -> Clocks {
+        let kernel = clock_gettime(ClockId::Monotonic);
+        let kernel = kernel.tv_sec.unsigned_abs() * 1_000_000_000 + kernel.tv_nsec.unsigned_abs();
+        Clocks { origin_ns: kernel.saturating_sub(now().as_nanos()) }
+    }
+
+    pub(crate) fn to_kernel(self, at: Instant) -> u64 {
+        at.as_nanos().saturating_add(self.origin_ns)
+    }
+}
+
+pub(crate) fn address(at: SocketAddr) -> Key {
+    let ip = match at.ip() {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
+    };
+    join(ip.octets().into_iter().chain(at.port().to_be_bytes()))
+}
+
+/// The bytes, and zeros after them.
+fn join<const N: usize>(mut bytes: impl Iterator<Item = u8>) -> [u8; N] {
+    std::array::from_fn(|_| bytes.next().unwrap_or(0))
+}
+
+/// A rule that has forwarded nothing yet.
+pub(crate) struct Rule<'a> {
+    pub offload: &'a Offload,
+    pub interface: u32,
+    pub lease: u32,
+    pub position: Option<Position>,
+    pub until: Option<Instant>,
+}
+
+impl Rule<'_> {
+    pub fn encode(&self, clocks: Clocks) -> Value {
+        let Rule { offload, interface, lease, position, until } = *self;
+        let addresses = [offload.source, offload.sender, offload.destination].map(address);
+        let (until, newest) =
+            (until.map_or(u64::MAX, |it| clocks.to_kernel(it)), position.map_or(0, |it| it.newest));
+        let source = position
+            .map_or([0; 5], |it| [u32::from(it.base) + 1, it.ssrc, it.transit, it.timestamp, it.jitter_x16]);
+        let bytes = addresses.into_iter().flatten();
+        let bytes =
+            bytes.chain([interface, lease, offload.clock_rate].into_iter().flat_map(u32::to_ne_bytes));
+        let bytes =
+            bytes.chain([until, clocks.origin_ns, 0, 0, 0, 0, newest].into_iter().flat_map(u64::to_ne_bytes));
+        join(bytes.chain(source.into_iter().flat_map(u32::to_ne_bytes)))
+    }
+}
+
+/// What a rule has forwarded since it was inserted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    packets: u64,
+    bytes: u64,
+    g729_packets: u64,
+    last: Option<(Instant, u8, Position)>,
+}
+
+impl Counters {
+    pub(crate) fn decode(value: &Value) -> Counters {
+        let from = |at: usize| value.iter().copied().skip(at);
+        let [origin, packets, bytes, g729_packets, last, newest] =
+            std::array::from_fn(|n| u64::from_ne_bytes(join(from(80 + 8 * n))));
+        let [first, ssrc, transit, timestamp, jitter_x16, payload] =
+            std::array::from_fn(|n| u32::from_ne_bytes(join(from(128 + 4 * n))));
+        let position =
+            Position { ssrc, base: first.wrapping_sub(1) as u16, newest, transit, timestamp, jitter_x16 };
+        let last = last.checked_sub(origin).map(|at| (Instant::from_nanos(at), payload as u8, position));
+        Counters { packets, bytes, g729_packets, last }
+    }
+
+    /// What was forwarded after an earlier reading; `None` if nothing was.
+    pub fn since(&self, earlier: &Counters) -> Option<Forwarded> {
+        let (last_at, last_payload, position) = self.last.filter(|_| self.packets > earlier.packets)?;
+        Some(Forwarded {
+            packets: self.packets - earlier.packets,
+            bytes: self.bytes.saturating_sub(earlier.bytes),
+            g729_packets: self.g729_packets.saturating_sub(earlier.g729_packets),
+            last_at,
+            last_payload,
+            position,
+        })
+    }
+}

@@ -1,0 +1,269 @@
+//! Moves the directions of plain streams between a relay thread and the kernel.
+//!
+//! A packet takes exactly one way: the kernel forwards it, or passes it to its socket. So a move loses and doubles nothing. A rule is
+//! removed before its session changes, and inserted again once the peer sends steadily.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::ops::{Deref, DerefMut};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use ebpf::{Clocks, Counters, Forwarder, Lease};
+use env::{Clock, RULE_LIFE, RelaySide};
+use machine::Instant;
+use media::{Offload, RelaySession};
+
+use super::{Shared, lock};
+
+/// The kernel path of a relay.
+pub(super) struct Kernel {
+    forwarder: Mutex<Forwarder>,
+    clock: Arc<dyn Clock>,
+    /// The addresses that no other node can hold.
+    own: BTreeSet<IpAddr>,
+    paid_until: Mutex<BTreeMap<u64, Instant>>,
+    rules: AtomicUsize,
+}
+
+impl Kernel {
+    pub fn new(forwarder: Forwarder, clock: Arc<dyn Clock>, own: BTreeSet<IpAddr>) -> Kernel {
+        Kernel {
+            forwarder: forwarder.into(),
+            clock,
+            own,
+            paid_until: Mutex::default(),
+            rules: AtomicUsize::new(0),
+        }
+    }
+
+    pub fn rules(&self) -> Result<usize, String> {
+        lock(&self.forwarder).obstacle().map_or_else(|| Ok(self.rules.load(Ordering::Relaxed)), Err)
+    }
+
+    pub fn start(&self) {
+        lock(&self.forwarder).start();
+    }
+
+    pub fn set_paid_until(&self, ends: BTreeMap<u64, Instant>) {
+        *lock(&self.paid_until) = ends;
+    }
+
+    fn clocks(&self) -> Clocks {
+        Clocks::compare(|| self.clock.now())
+    }
+
+    /// Gives the kernel the present lease of each address.
+    pub fn renew(&self, shared: &Shared) {
+        let mut forwarder = lock(&self.forwarder);
+        let now = self.clock.now();
+        forwarder.renew(self.clocks(), |local| lease(shared, now, local, self.own.contains(&local)));
+    }
+}
+
+fn lease(shared: &Shared, now: Instant, local: IpAddr, is_own: bool) -> Lease {
+    let leased = Instant::from_nanos(shared.until.load(Ordering::SeqCst));
+    let until = match (shared.is_mute(now, local), is_own) {
+        (true, _) => Instant::ZERO,
+        (false, true) => now + RULE_LIFE,
+        (false, false) if now < leased => leased.min(now + RULE_LIFE),
+        (false, false) => now + KEPT,
+    };
+    Lease { until, needs_process: !is_own }
+}
+
+/// A session with the rules of its two sides.
+pub(super) struct Relayed {
+    session: RelaySession,
+    rules: [Option<Box<Rule>>; 2],
+}
+
+struct Rule {
+    offload: Offload,
+    interface: u32,
+    until: Option<Instant>,
+    /// The last reading, and its time.
+    counters: Counters,
+    read_at: Instant,
+}
+
+impl Relayed {
+    pub const fn new(session: RelaySession) -> Relayed {
+        Relayed { session, rules: [None, None] }
+    }
+
+    const fn rule(&mut self, side: RelaySide) -> &mut Option<Box<Rule>> {
+        let [ingress, egress] = &mut self.rules;
+        if matches!(side, RelaySide::Ingress) { ingress } else { egress }
+    }
+
+    /// Whether the kernel forwards any of the stream.
+    #[inline]
+    pub const fn has_rules(&self) -> bool {
+        !matches!(self.rules, [None, None])
+    }
+
+    pub fn has_rule(&mut self, side: RelaySide) -> bool {
+        self.rule(side).is_some()
+    }
+
+    /// Brings the session's statistics up to date.
+    pub fn read(&mut self, shared: &Shared) {
+        let Some(kernel) = shared.kernel.get() else { return };
+        for (side, rule) in SIDES.into_iter().zip(&mut self.rules) {
+            let Some(rule) = rule else { continue };
+            let counters = lock(&kernel.forwarder).read(rule.offload.receiver);
+            if let Some((counters, forwarded)) = counters.and_then(|it| Some((it, it.since(&rule.counters)?)))
+            {
+                self.session.forwarded(side, &forwarded);
+                rule.counters = counters;
+            }
+        }
+    }
+
+    /// Removes the rule of a side.
+    pub fn withdraw(&mut self, shared: &Shared, side: RelaySide) {
+        let Some((kernel, rule)) = shared.kernel.get().zip(self.rule(side).take()) else { return };
+        kernel.rules.fetch_sub(1, Ordering::Relaxed);
+        let counters = lock(&kernel.forwarder).remove(rule.offload.receiver);
+        if let Some(forwarded) = counters.and_then(|it| it.since(&rule.counters)) {
+            self.session.forwarded(side, &forwarded);
+        }
+    }
+
+    /// Removes both rules.
+    pub fn withdraw_all(&mut self, shared: &Shared) {
+        SIDES.into_iter().for_each(|side| self.withdraw(shared, side));
+    }
+
+    /// Removes the rules that the session would not give any more, as after a peer has moved.
+    pub fn withdraw_outdated(&mut self, shared: &Shared) {
+        for side in SIDES {
+            if self
+                .rule(side)
+                .as_ref()
+                .map(|it| it.offload)
+                .is_some_and(|it| self.session.offload(side) != Some(it))
+            {
+                self.withdraw(shared, side);
+            }
+        }
+    }
+
+    /// Detects silence, replaces rules whose route or paid time has changed, and gives steady sides one.
+    pub fn sweep(&mut self, shared: &Shared, now: Instant) {
+        let Some(kernel) = shared.kernel.get() else { return self.session.handle_timeout(now) };
+        let is_due = self.rules.iter().flatten().any(|it| now.since(it.read_at) >= READ_EVERY);
+        if is_due || self.session.poll_timeout().is_some_and(|at| at <= now) {
+            self.read(shared);
+            self.rules.iter_mut().flatten().for_each(|it| it.read_at = now);
+        }
+        self.session.handle_timeout(now);
+        let until = self.paid_until(kernel);
+        for side in SIDES {
+            let is_replaced = self.rule(side).as_ref().is_some_and(|rule| {
+                let has_moved = || lock(&kernel.forwarder).route(now, &rule.offload) != Some(rule.interface);
+                !covers(rule.until, until) || (is_due && has_moved())
+            });
+            if is_replaced {
+                self.withdraw(shared, side);
+            }
+            if !self.has_rule(side) && self.session.steady(now, side).is_some() {
+                self.insert(shared, now, side);
+            }
+        }
+        if is_due || self.session.poll_timeout().is_none() {
+            self.withdraw_outdated(shared);
+        }
+    }
+
+    /// Gives both sides a rule before any packet has come: an earlier process may still be forwarding them.
+    pub fn adopt(&mut self, shared: &Shared, now: Instant) {
+        SIDES.into_iter().for_each(|side| self.insert(shared, now, side));
+    }
+
+    fn paid_until(&self, kernel: &Kernel) -> Option<Instant> {
+        lock(&kernel.paid_until).get(&self.session.call()).copied()
+    }
+
+    fn insert(&mut self, shared: &Shared, now: Instant, side: RelaySide) {
+        let Some((kernel, offload)) = shared.kernel.get().zip(self.session.offload(side)) else { return };
+        let until = self.paid_until(kernel).map(|it| Instant::ZERO + it.since(Instant::ZERO + PAID_MARGIN));
+        if self.has_rule(side)
+            || shared.is_mute(now, offload.sender.ip())
+            || until.is_some_and(|it| it <= now)
+        {
+            return;
+        }
+        let mut forwarder = lock(&kernel.forwarder);
+        let Some(interface) = forwarder.route(now, &offload) else { return };
+        let has_lease = forwarder.has_sender(offload.sender.ip());
+        if forwarder
+            .insert(kernel.clocks(), (&offload, interface), self.session.position(side), until)
+            .is_ok()
+        {
+            kernel.rules.fetch_add(1, Ordering::Relaxed);
+            *self.rule(side) = Some(Box::new(Rule {
+                offload,
+                interface,
+                until,
+                counters: Counters::default(),
+                read_at: now,
+            }));
+        }
+        drop(forwarder);
+        if !has_lease {
+            kernel.renew(shared);
+        }
+    }
+}
+
+/// Whether a rule's deadline is still right for the end of paid time, whose conversion to our clock varies a little.
+fn covers(deadline: Option<Instant>, paid: Option<Instant>) -> bool {
+    match (deadline, paid) {
+        (Some(deadline), Some(paid)) => deadline <= paid && paid.since(deadline) <= PAID_MARGIN * 2,
+        (deadline, paid) => deadline == paid,
+    }
+}
+
+impl Deref for Relayed {
+    type Target = RelaySession;
+
+    fn deref(&self) -> &RelaySession {
+        &self.session
+    }
+}
+
+impl DerefMut for Relayed {
+    fn deref_mut(&mut self) -> &mut RelaySession {
+        &mut self.session
+    }
+}
+
+const SIDES: [RelaySide; 2] = [RelaySide::Ingress, RelaySide::Egress];
+/// The interval at which a rule's counters and route are read.
+const READ_EVERY: Duration = Duration::from_secs(2);
+/// The lease of a kept floating address, which the node renews at least every 40 ms.
+const KEPT: Duration = Duration::from_millis(150);
+const PAID_MARGIN: Duration = Duration::from_millis(250);
+
+#[cfg(test)]
+mod tests {
+    use env::Exempt;
+
+    use super::*;
+
+    #[test]
+    fn a_rule_lasts_a_minute_at_an_own_address_and_as_long_as_the_lease_at_a_floating_one() {
+        let (at, [own, floating, kept]) = (
+            |ms| Instant::ZERO + Duration::from_millis(ms),
+            [1, 2, 3].map(|it| IpAddr::from([192, 0, 2, it])),
+        );
+        let except = Exempt { kept: [kept].into(), ..Exempt::default() }.into();
+        let shared = Shared { until: at(1_500).as_nanos().into(), except, ..Shared::default() };
+        let ends = |ms| [own, floating, kept].map(|it| lease(&shared, at(ms), it, it == own).until);
+        assert_eq!(ends(1_000), [at(61_000), at(1_500), at(1_500)]);
+        assert_eq!(ends(1_500), [at(0), at(0), at(1_650)]);
+    }
+}
