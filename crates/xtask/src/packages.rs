@@ -14,6 +14,7 @@ pub fn tests() -> Result<(), Failure> {
         ("ip", "iproute2"),
         ("nft", "nftables"),
         ("ethtool", "ethtool"),
+        ("valgrind", "valgrind"),
         ("svmap", "sipvicious"),
         ("kamailio", "kamailio"),
         ("linphonec", "linphone-cli"),

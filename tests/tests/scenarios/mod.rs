@@ -54,6 +54,7 @@ mod t50_backup;
 mod t50_crash;
 mod t50_disk;
 mod t50_flood;
+mod t50_instructions;
 mod t50_limit;
 mod t50_machine;
 mod t50_mistakes;

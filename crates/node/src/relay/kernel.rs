@@ -77,6 +77,8 @@ fn lease(shared: &Shared, now: Instant, local: IpAddr, is_own: bool) -> Lease {
 pub(super) struct Relayed {
     session: RelaySession,
     rules: [Option<Box<Rule>>; 2],
+    /// Whether its thread may have connected a socket.
+    may_be_connected: bool,
 }
 
 struct Rule {
@@ -90,7 +92,16 @@ struct Rule {
 
 impl Relayed {
     pub const fn new(session: RelaySession) -> Relayed {
-        Relayed { session, rules: [None, None] }
+        Relayed { session, rules: [None, None], may_be_connected: false }
+    }
+
+    pub const fn note_connected(&mut self) {
+        self.may_be_connected = true;
+    }
+
+    /// Whether its sockets need to be disconnected, which the caller then does.
+    pub fn take_connected(&mut self) -> bool {
+        std::mem::take(&mut self.may_be_connected)
     }
 
     const fn rule(&mut self, side: RelaySide) -> &mut Option<Box<Rule>> {

@@ -34,7 +34,7 @@ use media::RelaySession;
 use kernel::{Kernel, Relayed};
 use prompts::Prompts;
 pub use prompts::read as read_prompt;
-use shard::{Change, Shard};
+use shard::{Shard, Slot};
 use sockets::Sockets;
 pub use sound::Sound;
 
@@ -88,6 +88,7 @@ type SharedSession = Arc<Mutex<Option<Relayed>>>;
 struct Installed {
     session: SharedSession,
     sockets: Arc<Sockets>,
+    slot: Slot,
     /// Whether a codec thread serves it.
     is_processed: bool,
     is_costly: bool,
@@ -171,10 +172,9 @@ impl SocketRelay {
         self
     }
 
-    fn post(&self, id: RelayId, installed: &Installed, change: Change) {
-        let shards = if installed.is_processed { &self.codec_shards } else { &self.shards };
-        let index = usize::try_from(id.0 % (shards.len() as u64).max(1)).unwrap_or(0);
-        shards.get(index).into_iter().zip([change]).for_each(|(shard, change)| shard.post(change));
+    fn shard(&self, id: RelayId, is_processed: bool) -> &Shard {
+        let shards = if is_processed { &self.codec_shards } else { &self.shards };
+        shards.get((id.0 % shards.len() as u64) as usize).expect("there is at least one")
     }
 
     /// Binds what an entry needs, keeping sockets that are bound already.
@@ -202,32 +202,45 @@ impl SocketRelay {
                 Arc::new(Mutex::new(Some(Relayed::new(session))))
             }
         };
-        let is_processed = lock(&session).as_ref().is_some_and(|it| it.is_processed());
-        let new = Installed { session, sockets, is_processed, is_costly };
-        match old.filter(|old| keep_session && Arc::ptr_eq(&old.sockets, &new.sockets)) {
+        let state = lock(&session).as_mut().map(|it| (it.is_processed(), it.take_connected()));
+        let (is_processed, is_connected) = state.unwrap_or_default();
+        match old.filter(|old| keep_session && Arc::ptr_eq(&old.sockets, &sockets)) {
             Some(old) if (old.is_processed, old.is_costly) == (is_processed, is_costly) => {
-                self.post(id, old, Change::Disconnect(id));
+                if is_connected {
+                    self.shard(id, is_processed).disconnect(old.slot);
+                }
             }
-            _ => self.hand_over(id, &new),
+            _ => drop(self.hand_over(id, old, (session, sockets), is_costly)),
         }
         Ok(())
     }
 
     /// Gives a new or changed entry to its thread.
-    fn hand_over(&self, id: RelayId, installed: &Installed) {
-        let before = lock(&self.entries).insert(id, installed.clone());
-        before.into_iter().for_each(|before| self.withdraw(id, &before));
-        self.costly.fetch_add(usize::from(installed.is_costly), Ordering::Relaxed);
-        self.post(
-            id,
-            installed,
-            Change::Add(id, Arc::clone(&installed.session), Arc::clone(&installed.sockets)),
-        );
+    fn hand_over(
+        &self,
+        id: RelayId,
+        old: Option<&Installed>,
+        (session, sockets): (SharedSession, Arc<Sockets>),
+        is_costly: bool,
+    ) -> Installed {
+        old.into_iter().for_each(|old| self.withdraw(id, old, true));
+        let state = lock(&session).as_ref().map(|it| (it.is_processed(), it.playback_side().is_some()));
+        let (is_processed, is_playing) = state.unwrap_or_default();
+        let shard = self.shard(id, is_processed);
+        let installed =
+            Installed { slot: shard.add(id, &session, &sockets), session, sockets, is_processed, is_costly };
+        if is_processed || is_playing {
+            shard.play(installed.slot);
+        }
+        self.costly.fetch_add(usize::from(is_costly), Ordering::Relaxed);
+        lock(&self.entries).insert(id, installed.clone());
+        installed
     }
 
-    fn withdraw(&self, id: RelayId, installed: &Installed) {
+    fn withdraw(&self, id: RelayId, installed: &Installed, keeps_sockets: bool) {
         self.costly.fetch_sub(usize::from(installed.is_costly), Ordering::Relaxed);
-        self.post(id, installed, Change::Remove(id));
+        self.shard(id, installed.is_processed)
+            .remove(installed.slot, keeps_sockets.then_some(&installed.sockets));
     }
 
     /// Ends a session with its files and streams. Its thread drops any further packets.
@@ -249,26 +262,28 @@ impl SocketRelay {
 
     /// Changes a session, and moves it to a codec thread if it needs one from now on.
     fn change(&self, id: RelayId, change: impl FnOnce(&mut RelaySession, Instant)) -> Option<Installed> {
-        let mut installed = lock(&self.entries).get(&id).cloned()?;
+        let installed = lock(&self.entries).get(&id).cloned()?;
         let is_processed = lock(&installed.session).as_mut().map(|session| {
             session.withdraw_all(&self.shared);
             change(session, self.clock.now());
             self.deliver(id, &installed, session);
             session.is_processed()
         })?;
-        if std::mem::replace(&mut installed.is_processed, is_processed) != is_processed {
-            self.hand_over(id, &installed);
+        if installed.is_processed == is_processed {
+            return Some(installed);
         }
-        Some(installed)
+        let parts = (Arc::clone(&installed.session), Arc::clone(&installed.sockets));
+        Some(self.hand_over(id, Some(&installed), parts, installed.is_costly))
     }
 
     fn play(&self, id: RelayId, speech: Option<Speech>, uploaded: Option<UploadedAudio>) {
         let file = speech.as_ref().and_then(|speech| Some((speech.number, speech.file()?.to_owned())));
         let Some(installed) = self.change(id, |session, now| session.speak(now, speech)) else { return };
-        self.post(id, &installed, Change::Play(id));
+        self.shard(id, installed.is_processed).play(installed.slot);
         if let Some((number, name)) = file {
+            let session = installed.session;
             self.prompts.fetch(name, uploaded, move |prompt| {
-                if let Some(session) = lock(&installed.session).as_mut() {
+                if let Some(session) = lock(&session).as_mut() {
                     session.load(number, prompt);
                 }
             });
@@ -288,7 +303,7 @@ impl Relay for SocketRelay {
     fn remove(&self, id: RelayId) -> Option<RelayFigures> {
         let installed = lock(&self.entries).remove(&id)?;
         let session = self.end(id, &installed);
-        self.withdraw(id, &installed);
+        self.withdraw(id, &installed, false);
         Some(session?.figures())
     }
 

@@ -1,16 +1,18 @@
 //! One relay thread: it waits, receives a packet, gets the session's verdict and sends.
 //!
-//! A packet costs one receive, one uncontended lock and one send. Each wake-up reads the clock once for all its
-//! packets. A socket whose peer steadily sends and receives at one address is connected to it, which saves the kernel a
+//! A packet costs one receive, one uncontended lock and one send. A busy thread pauses between rounds, so that one wake-up serves
+//! many packets. A socket whose peer steadily sends and receives at one address is connected to it, which saves the kernel a
 //! route look-up per packet. Every packet is still sent to the address in the verdict, and the socket is disconnected
 //! when the peer stops sending or the entry changes.
+//!
+//! The control side registers and closes sockets itself, so a call's set-up and end do not wake the thread.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -33,22 +35,28 @@ const BACKLOG_MAX: usize = 4096;
 const SWEEP: Duration = Duration::from_millis(250);
 /// The interval between playback packets.
 const PLAYBACK_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause of a busy thread, which is the most delay that it adds.
+const PAUSE: Duration = Duration::from_millis(1);
 /// The epoll key of the mailbox.
 const MAILBOX: u64 = u64::MAX;
 
 /// A request from the control side to a thread.
-pub(super) enum Change {
-    /// Serve these sockets.
-    Add(RelayId, SharedSession, Arc<Sockets>),
+enum Change {
+    /// Serve this stream.
+    Add(Slot, Stream),
     /// The entry changed, so its peers may have other addresses now.
-    Disconnect(RelayId),
+    Disconnect(Slot),
     /// A playback may have started.
-    Play(RelayId),
-    /// Serve them no longer.
-    Remove(RelayId),
+    Play(Slot),
+    /// Serve it no longer. A new entry may keep these sockets of it, and expects them unconnected.
+    Remove(Slot, Option<Arc<Sockets>>),
     /// End.
     Stop,
 }
+
+/// A stream's place in its thread. A socket's epoll key is this, times four, plus its `SocketId`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Slot(usize);
 
 /// The control side's end of a thread.
 pub(super) struct Shard {
@@ -57,10 +65,18 @@ pub(super) struct Shard {
 }
 
 struct Mailbox {
-    changes: Mutex<Vec<Change>>,
-    /// Whether the thread has already been woken for the pending changes.
-    is_notified: AtomicBool,
+    posted: Mutex<Posted>,
+    has_changes: AtomicBool,
     wake: OwnedFd,
+    poll: OwnedFd,
+}
+
+#[derive(Default)]
+struct Posted {
+    changes: Vec<Change>,
+    /// The number of slots, and those of them that are free once the changes are applied.
+    slots: usize,
+    vacant: Vec<Slot>,
 }
 
 impl Shard {
@@ -69,32 +85,74 @@ impl Shard {
         let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         epoll::add(&poll, &wake, epoll::EventData::new_u64(MAILBOX), epoll::EventFlags::IN)?;
         let mailbox =
-            Arc::new(Mailbox { changes: Mutex::default(), is_notified: AtomicBool::new(false), wake });
-        let mut relay = Worker {
-            poll,
-            mailbox: Arc::clone(&mailbox),
-            shared,
-            streams: Vec::new(),
-            vacant: Vec::new(),
-            index: BTreeMap::new(),
-            playing: BTreeSet::new(),
-        };
+            Arc::new(Mailbox { posted: Mutex::default(), has_changes: AtomicBool::new(false), wake, poll });
+        let mut relay =
+            Worker { mailbox: Arc::clone(&mailbox), shared, streams: Vec::new(), playing: BTreeSet::new() };
         let thread = std::thread::Builder::new().name(name).spawn(move || relay.run(&*clock))?;
         Ok(Shard { mailbox, thread: Some(thread) })
     }
 
-    pub(super) fn post(&self, change: Change) {
-        lock(&self.mailbox.changes).push(change);
-        if !self.mailbox.is_notified.swap(true, Ordering::SeqCst) {
-            // The counter cannot overflow: it is one at most.
-            let _ = rustix::io::write(&self.mailbox.wake, &1_u64.to_ne_bytes());
+    /// Serves a stream from now on.
+    pub(super) fn add(&self, id: RelayId, session: &SharedSession, sockets: &Arc<Sockets>) -> Slot {
+        let slot = {
+            let mut posted = lock(&self.mailbox.posted);
+            posted.vacant.pop().unwrap_or_else(|| {
+                posted.slots += 1;
+                Slot(posted.slots - 1)
+            })
+        };
+        let (session, weak) = (Arc::clone(session), Arc::downgrade(sockets));
+        self.post(Change::Add(
+            slot,
+            Stream { id, is_new: true, session, sockets: weak, connected: Connected::default() },
+        ));
+        for which in SocketId::ALL {
+            let data = epoll::EventData::new_u64((slot.0 as u64) << 2 | which.bits());
+            // A system out of memory for this leaves a silent stream; the silence is reported.
+            let _ = epoll::add(&self.mailbox.poll, sockets.at(which), data, epoll::EventFlags::IN);
         }
+        slot
+    }
+
+    /// Ends the service of a stream. `kept` are its sockets, unless they are about to be closed.
+    pub(super) fn remove(&self, slot: Slot, kept: Option<&Arc<Sockets>>) {
+        self.post(Change::Remove(slot, kept.cloned()));
+        lock(&self.mailbox.posted).vacant.push(slot);
+        let Some(sockets) = kept else { return };
+        for which in SocketId::ALL {
+            let _ = epoll::delete(&self.mailbox.poll, sockets.at(which));
+        }
+        self.wake();
+    }
+
+    /// Disconnects a stream's sockets.
+    pub(super) fn disconnect(&self, slot: Slot) {
+        self.post(Change::Disconnect(slot));
+        self.wake();
+    }
+
+    /// Serves a stream every 20 ms, for as long as it has a playback or a processor.
+    pub(super) fn play(&self, slot: Slot) {
+        self.post(Change::Play(slot));
+        self.wake();
+    }
+
+    /// The thread applies a change before it serves the next packet.
+    fn post(&self, change: Change) {
+        lock(&self.mailbox.posted).changes.push(change);
+        self.mailbox.has_changes.store(true, Ordering::SeqCst);
+    }
+
+    fn wake(&self) {
+        // The counter has 64 bits.
+        let _ = rustix::io::write(&self.mailbox.wake, &1_u64.to_ne_bytes());
     }
 }
 
 impl Drop for Shard {
     fn drop(&mut self) {
         self.post(Change::Stop);
+        self.wake();
         if let Some(thread) = self.thread.take() {
             // A thread that panicked is over as well.
             let _ = thread.join();
@@ -108,19 +166,64 @@ struct Stream {
     /// Until its first sweep, the thread that had it before may still disconnect its sockets.
     is_new: bool,
     session: SharedSession,
-    sockets: Arc<Sockets>,
-    /// The peers that the RTP sockets are connected to.
+    /// The control side closes them.
+    sockets: Weak<Sockets>,
+    connected: Connected,
+}
+
+/// The peers that the RTP sockets are connected to.
+#[derive(Clone, Copy, Default)]
+struct Connected {
     ingress: Option<SocketAddr>,
     egress: Option<SocketAddr>,
 }
 
 impl Stream {
+    fn open(&self) -> Option<Open<'_>> {
+        Some(Open { id: self.id, sockets: self.sockets.upgrade()?, connected: &self.connected })
+    }
+
+    /// Connects or disconnects a side's RTP socket; true if it is newly connected to `peer`.
+    fn set_connected(&mut self, side: RelaySide, peer: Option<SocketAddr>) -> bool {
+        let connected = match side {
+            RelaySide::Ingress => &mut self.connected.ingress,
+            RelaySide::Egress => &mut self.connected.egress,
+        };
+        if *connected == peer {
+            return false;
+        }
+        *connected = None;
+        let Some(sockets) = self.sockets.upgrade() else { return false };
+        let socket = sockets.at(SocketId::rtp(side));
+        match peer {
+            Some(peer) => connect(socket, &peer).is_ok(),
+            None => {
+                let _ = connect_unspec(socket);
+                false
+            }
+        }
+    }
+
+    fn disconnect(&mut self) {
+        self.set_connected(RelaySide::Ingress, None);
+        self.set_connected(RelaySide::Egress, None);
+    }
+}
+
+/// A stream's sockets while they are in use.
+struct Open<'a> {
+    id: RelayId,
+    sockets: Arc<Sockets>,
+    connected: &'a Connected,
+}
+
+impl Open<'_> {
     /// The only address that this socket receives from, if it is connected.
     fn connected(&self, which: SocketId) -> Option<SocketAddr> {
         match (which.component(), which.side()) {
             (Component::Rtcp, _) => None,
-            (Component::Rtp, RelaySide::Ingress) => self.ingress,
-            (Component::Rtp, RelaySide::Egress) => self.egress,
+            (Component::Rtp, RelaySide::Ingress) => self.connected.ingress,
+            (Component::Rtp, RelaySide::Egress) => self.connected.egress,
         }
     }
 
@@ -163,37 +266,14 @@ impl Stream {
         }
         shared.consumers.deliver(self.id, session, !session.is_unleased() && is_mute(RelaySide::Ingress));
     }
-
-    /// Connects or disconnects a side's RTP socket; true if it is newly connected to `peer`.
-    fn set_connected(&mut self, side: RelaySide, peer: Option<SocketAddr>) -> bool {
-        let connected = match side {
-            RelaySide::Ingress => &mut self.ingress,
-            RelaySide::Egress => &mut self.egress,
-        };
-        if *connected == peer {
-            return false;
-        }
-        let socket = self.sockets.at(SocketId::rtp(side));
-        *connected = None;
-        match peer {
-            Some(peer) => connect(socket, &peer).is_ok(),
-            None => {
-                let _ = connect_unspec(socket);
-                false
-            }
-        }
-    }
 }
 
 /// The thread's own side.
 struct Worker {
-    poll: OwnedFd,
     mailbox: Arc<Mailbox>,
     shared: Arc<Shared>,
-    /// A socket's epoll key is its stream's index here, times four, plus its `SocketId`.
+    /// By their slots.
     streams: Vec<Option<Stream>>,
-    vacant: Vec<usize>,
-    index: BTreeMap<RelayId, usize>,
     /// The indices of the streams with a playback or a processor.
     playing: BTreeSet<usize>,
 }
@@ -203,30 +283,33 @@ impl Worker {
         let mut events = Vec::with_capacity(EVENTS_MAX);
         let mut buffer = vec![0; PACKET_MAX + GROWTH_MAX];
         let mut sweep_at = clock.now() + SWEEP;
-        let mut play_at = sweep_at;
+        let (mut play_at, mut is_busy) = (sweep_at, false);
         loop {
             let next = if self.playing.is_empty() { sweep_at } else { sweep_at.min(play_at) };
-            let left = next.since(clock.now());
-            let timeout =
-                rustix::event::Timespec { tv_sec: 0, tv_nsec: i64::from(left.min(SWEEP).subsec_nanos()) };
+            let began = clock.now();
+            // A busy thread empties its sockets before it pauses.
+            let left = if is_busy { Duration::ZERO } else { next.since(began).min(SWEEP) };
+            let timeout = rustix::event::Timespec { tv_sec: 0, tv_nsec: i64::from(left.subsec_nanos()) };
             events.clear();
-            if epoll::wait(&self.poll, rustix::buffer::spare_capacity(&mut events), Some(&timeout)).is_err() {
+            if epoll::wait(&self.mailbox.poll, rustix::buffer::spare_capacity(&mut events), Some(&timeout))
+                .is_err()
+            {
                 // Only a signal can end the wait; nothing was lost.
                 continue;
             }
-            let now = clock.now();
-            let mut has_changes = false;
-            for event in &events {
-                match event.data.u64() {
-                    MAILBOX => has_changes = true,
-                    data => {
-                        self.serve(now, data, &mut buffer);
-                    }
-                }
+            if is_busy && events.is_empty() {
+                std::thread::sleep(PAUSE);
             }
-            if has_changes && !self.apply_changes() {
+            let now = clock.now();
+            is_busy = !events.is_empty() && now.since(began) < PAUSE / 4;
+            let keys = || events.iter().map(|it| it.data.u64());
+            if keys().any(|it| it == MAILBOX) {
+                let _ = rustix::io::read(&self.mailbox.wake, &mut [0; 8]);
+            }
+            if !self.apply_changes() {
                 return;
             }
+            keys().filter(|it| *it != MAILBOX).for_each(|it| _ = self.serve(now, it, &mut buffer));
             if !self.playing.is_empty() && (now >= play_at || play_at > now + PLAYBACK_INTERVAL) {
                 self.play(now, &mut buffer);
                 // Keep a fixed rate, unless the thread was stalled.
@@ -249,14 +332,15 @@ impl Worker {
     fn serve(&self, now: Instant, data: u64, buffer: &mut [u8]) -> bool {
         let which = SocketId::from_bits(data);
         let stream = usize::try_from(data >> 2).ok().and_then(|index| self.streams.get(index));
-        let Some(Some(stream)) = stream else { return false };
+        let Some(Some(served)) = stream else { return false };
+        let Some(stream) = served.open() else { return false };
         // An error here is an ICMP message about an earlier packet, or a race: nothing to relay.
         let (room, _) = buffer.split_at_mut(PACKET_MAX);
         let Ok((length, from)) = stream.receive(which, room) else { return false };
         if length > PACKET_MAX {
             return true;
         }
-        let mut session = lock(&stream.session);
+        let mut session = lock(&served.session);
         let Some(session) = session.as_mut() else { return true };
         let has_rules = session.has_rules();
         if has_rules && which.component() == Component::Rtp && session.knows(which.side(), from.ip()) {
@@ -289,70 +373,41 @@ impl Worker {
 
     /// Applies the control side's requests; false if one is to stop.
     fn apply_changes(&mut self) -> bool {
-        let mut count = [0; 8];
-        let _ = rustix::io::read(&self.mailbox.wake, &mut count);
-        // Cleared before the changes are taken, so that a later change wakes the thread again.
-        self.mailbox.is_notified.store(false, Ordering::SeqCst);
-        let changes = std::mem::take(&mut *lock(&self.mailbox.changes));
+        // Cleared before the changes are taken, so that a later change is seen in the next round.
+        if !self.mailbox.has_changes.swap(false, Ordering::SeqCst) {
+            return true;
+        }
+        let changes = std::mem::take(&mut lock(&self.mailbox.posted).changes);
         for change in changes {
             match change {
-                Change::Add(id, session, sockets) => self.add(id, session, sockets),
-                Change::Disconnect(id) => self.disconnect(id),
-                Change::Play(id) => self.playing.extend(self.index.get(&id)),
-                Change::Remove(id) => self.remove(id),
+                Change::Add(Slot(index), stream) => {
+                    self.streams.resize_with(self.streams.len().max(index + 1), || None);
+                    self.streams
+                        .get_mut(index)
+                        .into_iter()
+                        .zip([stream])
+                        .for_each(|(it, new)| *it = Some(new));
+                }
+                Change::Disconnect(Slot(index)) => {
+                    self.streams.get_mut(index).into_iter().flatten().for_each(Stream::disconnect)
+                }
+                Change::Play(Slot(index)) => _ = self.playing.insert(index),
+                Change::Remove(Slot(index), _kept) => {
+                    self.streams.get_mut(index).and_then(Option::take).iter_mut().for_each(Stream::disconnect)
+                }
                 Change::Stop => return false,
             }
         }
         true
     }
 
-    fn add(&mut self, id: RelayId, session: SharedSession, sockets: Arc<Sockets>) {
-        let index = self.vacant.pop().unwrap_or_else(|| {
-            self.streams.push(None);
-            self.streams.len() - 1
-        });
-        let is_timed =
-            lock(&session).as_ref().is_some_and(|it| it.is_processed() || it.playback_side().is_some());
-        for which in SocketId::ALL {
-            let data = epoll::EventData::new_u64((index as u64) << 2 | which.bits());
-            // A system out of memory for this leaves a silent stream; the silence is reported.
-            let _ = epoll::add(&self.poll, sockets.at(which), data, epoll::EventFlags::IN);
-        }
-        if let Some(slot) = self.streams.get_mut(index) {
-            *slot = Some(Stream { id, is_new: true, session, sockets, ingress: None, egress: None });
-        }
-        self.index.insert(id, index);
-        self.playing.extend(is_timed.then_some(index));
-    }
-
-    fn remove(&mut self, id: RelayId) {
-        // A new entry may keep these sockets, and expects them unconnected.
-        self.disconnect(id);
-        let Some(index) = self.index.remove(&id) else { return };
-        if let Some(stream) = self.streams.get_mut(index).and_then(Option::take) {
-            for which in SocketId::ALL {
-                // Not left to the close: the control side may keep the sockets for a new entry.
-                let _ = epoll::delete(&self.poll, stream.sockets.at(which));
-            }
-            self.vacant.push(index);
-        }
-    }
-
-    fn disconnect(&mut self, id: RelayId) {
-        let index = self.index.get(&id).copied();
-        if let Some(Some(stream)) = index.and_then(|index| self.streams.get_mut(index)) {
-            stream.set_connected(RelaySide::Ingress, None);
-            stream.set_connected(RelaySide::Egress, None);
-        }
-    }
-
     /// Sends the packets of players and processors that are due.
     fn play(&mut self, now: Instant, buffer: &mut [u8]) {
         let Worker { streams, playing, shared, .. } = self;
         playing.retain(|index| {
-            let Some(Some(stream)) = streams.get(*index) else { return false };
-            let mut session = lock(&stream.session);
-            let Some(session) = session.as_mut() else { return false };
+            let Some(Some(served)) = streams.get(*index) else { return false };
+            let mut session = lock(&served.session);
+            let Some((stream, session)) = served.open().zip(session.as_mut()) else { return false };
             let side = session.playback_side();
             if let Some(side) = side {
                 let is_mute = !session.is_unleased() && !shared.may_play(now, stream.sockets.ip(side));
@@ -390,9 +445,13 @@ impl Worker {
                     while let Some(event) = session.poll_event() {
                         lock(&self.shared.events).push(event);
                     }
-                    [RelaySide::Ingress, RelaySide::Egress].map(|side| {
+                    let steady = [RelaySide::Ingress, RelaySide::Egress].map(|side| {
                         (side, session.steady(now, side).filter(|_| !is_new && !session.has_rule(side)))
-                    })
+                    });
+                    if steady.iter().any(|(_, peer)| peer.is_some()) {
+                        session.note_connected();
+                    }
+                    steady
                 }
             };
             for (side, peer) in steady {
@@ -427,8 +486,8 @@ impl Worker {
         }
         if let Some(Some(stream)) = self.streams.get_mut(index) {
             match side {
-                RelaySide::Ingress => stream.ingress = peer,
-                RelaySide::Egress => stream.egress = peer,
+                RelaySide::Ingress => stream.connected.ingress = peer,
+                RelaySide::Egress => stream.connected.egress = peer,
             }
         }
     }

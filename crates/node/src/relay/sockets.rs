@@ -12,9 +12,6 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::world::bind_early;
 
-/// Two packets' worth per millisecond for a while: a burst of a few dozen packets is not lost.
-const RECEIVE_BUFFER: usize = 256 * 1024;
-
 /// One of a stream's sockets, by number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SocketId(u8);
@@ -133,7 +130,6 @@ fn bind(at: SocketAddr, early: bool) -> io::Result<OwnedFd> {
     if early {
         bind_early(&socket, at.ip())?;
     }
-    syscall::set_receive_buffer(socket.as_fd(), RECEIVE_BUFFER)?;
     socket.bind(&at.into())?;
     Ok(socket.into())
 }
