@@ -661,6 +661,9 @@ pub struct PlanArgs {
     /// Percentage of the calls that are transcoded from or to G.722 or Opus
     #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
     pub transcoded: u64,
+    /// Percentage of the calls with SRTP; 100 also where the kernel can't forward RTP
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub srtp: u64,
     /// Percentage of the calls that are recorded to files
     #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=100))]
     pub recorded: u64,

@@ -6,13 +6,15 @@ use crate::cli::{Expected, Format, PlanArgs};
 use crate::failure::Result;
 use crate::output;
 
-/// Calls that a core carries at half of its time: SRTP on both legs takes 8 to 10 CPU seconds per million packets
-/// (`cargo xtask bench rtp --srtp`), and a call has 100 packets a second. Setting a call up takes 1 ms (`docs/performance.md`),
-/// which is nothing beside that.
-const CALLS_PER_CORE: u64 = 500;
+/// Calls that a core carries at half of its time if the kernel forwards their 100 packets a second (`docs/performance.md`). Setting
+/// a call up takes 1 ms, which is nothing beside that.
+const CALLS_PER_CORE: u64 = 1_000;
 
-/// The same for calls with G.722 or Opus: the default of `media.transcoded_calls` for each relay thread.
-const TRANSCODED_PER_CORE: u64 = 50;
+/// The same for calls that the process relays, with SRTP on both legs.
+const RELAYED_PER_CORE: u64 = 500;
+
+/// The same for calls with G.722 or Opus.
+const TRANSCODED_PER_CORE: u64 = node::relay::COSTLY_PER_THREAD as u64;
 
 /// A recording on its way to the storage, and as WAV: two channels of 16 bits at 8 kHz.
 const RECORDED_KBIT: u64 = 2 * 16 * 8;
@@ -25,7 +27,7 @@ const BITS_PER_LEG: u64 = (160 + 12 + 8 + 20 + 18) * 8 * 50;
 
 /// `banyan plan`.
 pub fn plan(args: &PlanArgs) -> Result {
-    let plan = Plan::of(channels(&args.expected), args.cores).with(args.transcoded, args.recorded);
+    let plan = Plan::of(channels(&args.expected), args.cores).with(args);
     match args.output {
         Format::Table => output::say(&plan.table()),
         format => output::item(&plan.json(&args.expected), format, &[])?,
@@ -76,10 +78,13 @@ impl Plan {
         }
     }
 
-    /// Adds the work of these percentages of the calls.
-    fn with(self, transcoded: u64, recorded: u64) -> Self {
-        let [transcoded, recorded] = [transcoded, recorded].map(|it| (self.channels * it).div_ceil(100));
-        let load = self.channels + transcoded * (CALLS_PER_CORE / TRANSCODED_PER_CORE - 1);
+    /// Adds the work of the calls that the process must see. They are taken to be different calls, as far as there are enough.
+    fn with(self, args: &PlanArgs) -> Self {
+        let [transcoded, recorded, srtp] =
+            [args.transcoded, args.recorded, args.srtp].map(|it| (self.channels * it).div_ceil(100));
+        let relayed = (recorded + srtp).min(self.channels - transcoded);
+        let more = |calls: u64, per_core: u64| calls * (CALLS_PER_CORE / per_core - 1);
+        let load = self.channels + more(transcoded, TRANSCODED_PER_CORE) + more(relayed, RELAYED_PER_CORE);
         Self { nodes: Plan::of(load, self.cores).nodes, transcoded, recorded, ..self }
     }
 
@@ -159,9 +164,7 @@ mod tests {
     fn planned(words: &[&str]) -> serde_json::Value {
         let cli = Cli::try_parse_from([&["banyan", "plan"], words].concat()).expect("it is a plan");
         let Command::Plan(args) = cli.command else { panic!("it is a plan") };
-        Plan::of(channels(&args.expected), args.cores)
-            .with(args.transcoded, args.recorded)
-            .json(&args.expected)
+        Plan::of(channels(&args.expected), args.cores).with(&args).json(&args.expected)
     }
 
     #[test]
@@ -180,26 +183,27 @@ mod tests {
         let plan = Plan::of(300, 2);
         assert_eq!((plan.nodes, plan.ports, plan.kbit_per_second), (3, 1_200, 52_320));
         let plan = Plan::of(3_000, 2);
-        assert_eq!((plan.nodes, plan.ports), (4, 4_000));
+        assert_eq!((plan.nodes, plan.ports), (3, 8_000));
         assert_eq!(Plan::of(3_000, 8).nodes, 3);
     }
 
     #[test]
     fn transcoding_needs_nodes_and_recording_needs_storage() {
-        // 500 plain calls and 500 that count ten times are 5,500: six nodes of 1,000, and a spare. 200 times 256 kbit/s.
+        // 300 plain calls, 200 that count twice and 500 that count 20 times are 10,700: six nodes of 2,000, and a spare.
+        // 200 times 256 kbit/s.
         let plan = planned(&["--calls", "1000", "--transcoded", "50", "--recorded", "20"]);
         assert_eq!((&plan["nodes"], &plan["recording_kbit_per_second"]), (&7.into(), &51_200.into()));
     }
 
     #[test]
     fn seats_are_calls_and_callers_who_wait() {
-        let plan = planned(&["--seats", "5000", "--cores", "2"]);
-        // 7,500 calls at 1,000 a node, and one node more.
+        let plan = planned(&["--seats", "5000", "--cores", "2", "--srtp", "100"]);
+        // 7,500 calls with SRTP at 1,000 a node, and one node more.
         assert_eq!(
             (&plan["channels"], &plan["nodes"], &plan["seats"]),
             (&7_500.into(), &9.into(), &5_000.into())
         );
-        assert_eq!(planned(&["--calls", "7500"])["nodes"], 9);
+        assert_eq!(planned(&["--calls", "7500"])["nodes"], 5);
         assert!(Cli::try_parse_from(["banyan", "plan"]).is_err(), "of what?");
         assert!(Cli::try_parse_from(["banyan", "plan", "--calls", "5", "--seats", "5"]).is_err());
     }

@@ -47,6 +47,7 @@ pub(crate) struct Routes {
     has_ipsec: bool,
     expires_at: Instant,
     routes: BTreeMap<(IpAddr, IpAddr), Option<Arc<Interface>>>,
+    /// These are kept: an index is not given out again, and a request about a link waits for all changes of the network.
     interfaces: BTreeMap<u32, Option<Arc<Interface>>>,
 }
 
@@ -70,7 +71,7 @@ impl Routes {
     /// The interface towards a peer, if the program can receive and send there.
     pub fn to(&mut self, now: Instant, local: IpAddr, peer: IpAddr) -> Option<Arc<Interface>> {
         if now >= self.expires_at {
-            (self.routes, self.interfaces) = Default::default();
+            self.routes.clear();
             (self.has_ipsec, self.expires_at) = (has_ipsec(), now + LIFE);
         }
         if self.has_ipsec {

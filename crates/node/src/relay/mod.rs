@@ -381,8 +381,8 @@ impl Relay for SocketRelay {
     }
 }
 
-/// Opus to G.722 in both directions then takes about two thirds of a core.
-const COSTLY_PER_THREAD: usize = 50;
+/// The default budget of streams with G.722 or Opus. Opus to G.722 in both directions then takes about two thirds of a core.
+pub const COSTLY_PER_THREAD: usize = 50;
 
 /// Locks, also after a panic elsewhere: every critical section here leaves its data whole.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -71,6 +71,7 @@ fn main() -> ExitCode {
         ["records", rest @ ..] => records::Options::parse(rest).and_then(|options| records::run(&options)),
         ["scale", rest @ ..] => scale::Options::parse(rest).and_then(|options| scale::run(&options)),
         ["tables", rest @ ..] => tables::run(rest),
+        ["anchored", rest @ ..] => signalling::Settings::anchored(rest).and_then(|s| signalling::run(&s)),
         ["cluster", rest @ ..] => signalling::Settings::cluster(rest).and_then(|s| signalling::run(&s)),
         ["signalling", rest @ ..] | rest => {
             signalling::Settings::parse(rest).and_then(|s| signalling::run(&s))
@@ -88,6 +89,7 @@ fn main() -> ExitCode {
 const USAGE: &str = "usage: cargo xtask bench                measures everything
        cargo xtask bench signalling [--rates 500,2000] [--seconds 8] [--rounds 3]
                                     [--parts cost,maximum,memory,overload] [--only banyan|kamailio]
+       cargo xtask bench anchored [--rates 500,2000] [--seconds 8] [--rounds 3]
        cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--only cluster|kamailio]
        cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
                                [--held 100000] [--shard-size 3] [--beside PROGRAM]

@@ -29,7 +29,7 @@ impl Settings {
     /// # Errors
     /// With the usage when it makes no sense.
     pub fn parse(words: &[&str]) -> Result<Self, BenchError> {
-        Self::of(words, Kind::Banyan, &["cost", "maximum", "memory", "overload"])
+        Self::of(words, [Kind::Kamailio, Kind::Banyan], &["cost", "maximum", "memory", "overload"])
     }
 
     /// Reads the command line of `bench cluster`: three nodes beside the same peer.
@@ -37,16 +37,24 @@ impl Settings {
     /// # Errors
     /// With the usage when it makes no sense.
     pub fn cluster(words: &[&str]) -> Result<Self, BenchError> {
-        Self::of(words, Kind::Cluster, &["cost"])
+        Self::of(words, [Kind::Kamailio, Kind::Cluster], &["cost"])
     }
 
-    fn of(words: &[&str], kind: Kind, parts: &[&str]) -> Result<Self, BenchError> {
+    /// Reads the command line of `bench anchored`: a node with its relay beside Kamailio with rtpengine.
+    ///
+    /// # Errors
+    /// With the usage when it makes no sense.
+    pub fn anchored(words: &[&str]) -> Result<Self, BenchError> {
+        Self::of(words, [Kind::Rtpengine, Kind::Anchored], &["cost"])
+    }
+
+    fn of(words: &[&str], kinds: [Kind; 2], parts: &[&str]) -> Result<Self, BenchError> {
         let mut settings = Self {
             rates: vec![500.0, 2_000.0],
             seconds: 8.0,
             rounds: 3,
             parts: parts.iter().map(|part| (*part).to_owned()).collect(),
-            kinds: vec![Kind::Kamailio, kind],
+            kinds: kinds.into(),
         };
         let wrong = || BenchError::Usage(format!("what does `{}` mean?", words.join(" ")));
         let mut words = words.iter();

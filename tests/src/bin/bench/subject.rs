@@ -26,6 +26,10 @@ pub enum Kind {
     Cluster,
     /// Debian's Kamailio, keeping all in memory.
     Kamailio,
+    /// A node that binds media ports for each call and rewrites its SDP.
+    Anchored,
+    /// Kamailio with rtpengine doing the same.
+    Rtpengine,
 }
 
 impl Kind {
@@ -35,6 +39,8 @@ impl Kind {
             Self::Banyan => "banyan",
             Self::Cluster => "cluster",
             Self::Kamailio => "kamailio",
+            Self::Anchored => "anchored",
+            Self::Rtpengine => "kamailio+rtpengine",
         }
     }
 }
@@ -53,6 +59,8 @@ pub enum Subject {
         _dir: TempDir,
         /// The parent of its processes.
         process: Process,
+        /// Its media relay, if it has one.
+        rtpengine: Option<Process>,
     },
 }
 
@@ -65,7 +73,8 @@ impl Subject {
         match kind {
             Kind::Banyan => start_banyan(0, &system::pin(SUBJECT_CORE, real_time)),
             Kind::Cluster => start_cluster(3, 0, system::pin(SUBJECT_CORE, real_time)),
-            Kind::Kamailio => start_kamailio(real_time),
+            Kind::Anchored => start_node(0, &system::pin(SUBJECT_CORE, real_time), "anchored"),
+            Kind::Kamailio | Kind::Rtpengine => start_kamailio(real_time, kind == Kind::Rtpengine),
         }
     }
 
@@ -89,7 +98,9 @@ impl Subject {
         let roots: Vec<u32> = match self {
             Self::Banyan(node) => node.process().map(Process::id).into_iter().collect(),
             Self::Cluster(trio) => trio.running().filter_map(Node::process).map(Process::id).collect(),
-            Self::Kamailio { process, .. } => vec![process.id()],
+            Self::Kamailio { process, rtpengine, .. } => {
+                rtpengine.iter().chain([process]).map(Process::id).collect()
+            }
         };
         roots.into_iter().flat_map(system::tree).collect()
     }
@@ -169,14 +180,20 @@ pub const KAMAILIO: &str = "kamailio -x fm -X fm -DD -m 1024 -M 16 -b 4194304 -f
 /// # Errors
 /// When its data would be in memory.
 pub fn start_banyan(threads: u32, launcher: &[String]) -> Result<Subject, BenchError> {
+    start_node(threads, launcher, "direct")
+}
+
+fn start_node(threads: u32, launcher: &[String], media: &str) -> Result<Subject, BenchError> {
     let mut node = Node::new();
     system::refuse_memory(node.dir())?;
     let quiet = format!("{}\n[log]\nfilter = \"warn\"\n", node.default_node_file());
-    node.write_node_file(&with_threads(&quiet, threads));
+    // Ports rest after their call, so a high rate needs many.
+    let ports = quiet.lines().find(|it| it.starts_with("ports = ")).unwrap_or("ports = ");
+    node.write_node_file(&with_threads(&quiet.replace(ports, "ports = \"10000-59999\""), threads));
     node.spawn_by(launcher);
     node.wait_ready();
-    let direct = "\n[trunk.media]\nmode = \"direct\"\n";
-    node.apply(&(resources::office_and_carrier(&node, sipp::Transport::Udp, 100_000) + direct));
+    let media = format!("\n[trunk.media]\nmode = \"{media}\"\n");
+    node.apply(&(resources::office_and_carrier(&node, sipp::Transport::Udp, 100_000) + &media));
     Ok(Subject::Banyan(Box::new(node)))
 }
 
@@ -230,19 +247,43 @@ fn cluster_resources(trio: &Trio) -> String {
     toml
 }
 
-fn start_kamailio(real_time: bool) -> Result<Subject, BenchError> {
+fn start_rtpengine(real_time: bool, place: &Place, dir: &TempDir) -> std::io::Result<Process> {
+    syscall::raise_open_files(20_000)?;
+    let (mut command, ip) = (system::pinned(SUBJECT_CORE, real_time, "rtpengine"), place.address(1));
+    command.args([
+        "--foreground",
+        "--config-file=none",
+        "--table=-1",
+        "--num-threads=1",
+        "--log-level=3",
+        "--log-stderr",
+    ]);
+    command.args(["--delete-delay=0", "--port-min=10000", "--port-max=59999"]);
+    command.args([format!("--interface={ip}"), format!("--listen-ng={ip}:2223")]);
+    let process = Process::start(&mut command, &dir.path().join("rtpengine.log"))?;
+    wait::until("rtpengine has its port", Duration::from_secs(15), || wait::is_bound((ip, 2223).into()));
+    Ok(process)
+}
+
+fn start_kamailio(real_time: bool, is_anchored: bool) -> Result<Subject, BenchError> {
     let system = |what| move |error| BenchError::System { what, error };
     let place = Place::take().map_err(system("a block of loopback addresses"))?;
     let dir = TempDir::with_prefix("banyan-bench-").map_err(system("a temporary directory"))?;
     let template = fs::read_to_string(source::root().join("tests/bench/kamailio.cfg"))
         .map_err(system("tests/bench/kamailio.cfg"))?;
+    let rtpengine = is_anchored
+        .then(|| start_rtpengine(real_time, &place, &dir))
+        .transpose()
+        .map_err(system("starting rtpengine"))?;
     let config = template
+        .replace("@RTPENGINE@", &format!("{}:2223", place.address(1)))
         .replace("@LISTEN@", &format!("{}:5060", place.address(1)))
         .replace("@CALLEE@", &format!("{}:5070", place.address(3)));
     fs::write(dir.path().join("kamailio.cfg"), config).map_err(system("kamailio.cfg"))?;
     let mut words = KAMAILIO.split(' ');
     let program = words.next().unwrap_or_default();
     let mut command = system::pinned(SUBJECT_CORE, real_time, program);
+    command.args(if is_anchored { &["-A", "ANCHORED"][..] } else { &[] });
     command.args(words).arg("-Y").arg(dir.path()).current_dir(dir.path());
     let mut process =
         Process::start(&mut command, &dir.path().join("log")).map_err(system("starting kamailio"))?;
@@ -258,5 +299,5 @@ fn start_kamailio(real_time: bool) -> Result<Subject, BenchError> {
         return Err(BenchError::NotStarted { name: "kamailio", words: process.tail(20) });
     }
     wait::pass(Duration::from_millis(500));
-    Ok(Subject::Kamailio { place, _dir: dir, process })
+    Ok(Subject::Kamailio { place, _dir: dir, process, rtpengine })
 }
