@@ -51,9 +51,7 @@ impl Callee {
             Some(b'S' | b'\r' | b'\n') | None => {}
             Some(method) => {
                 self.byes += u64::from(*method == b'B');
-                copy(self.outbox.bytes(), b"SIP/2.0 200 OK\r\n", message, false);
-                self.outbox.bytes().extend_from_slice(b"Content-Length: 0\r\n\r\n");
-                self.outbox.finish(from);
+                accept(&mut self.outbox, from, message);
             }
         }
     }
@@ -65,6 +63,13 @@ impl Callee {
         report.duplicates += self.invites.saturating_sub(report.placed);
         report.refused_by_kernel += self.outbox.refused;
     }
+}
+
+/// Answers a request in a dialog with 200.
+pub(super) fn accept(outbox: &mut Outbox, from: SocketAddr, request: &[u8]) {
+    copy(outbox.bytes(), b"SIP/2.0 200 OK\r\n", request, false);
+    outbox.bytes().extend_from_slice(b"Content-Length: 0\r\n\r\n");
+    outbox.finish(from);
 }
 
 /// The first line, and the lines that a response copies (RFC 3261 §8.2.6.2); with a To tag where none is.

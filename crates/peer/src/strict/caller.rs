@@ -140,8 +140,11 @@ impl Caller {
         any
     }
 
-    /// Takes a response.
+    /// Takes a response, or the OPTIONS by which a node that has taken a call over asks whether it is still up.
     pub(super) fn receive(&mut self, now: u64, message: &[u8]) {
+        if message.starts_with(b"OPTIONS ") {
+            return super::callee::accept(&mut self.outbox, self.target, message);
+        }
         let Some(status) = message.strip_prefix(b"SIP/2.0 ").and_then(|rest| rest.get(..3)).and_then(number)
         else {
             self.report.unexpected += u64::from(!message.is_empty());
