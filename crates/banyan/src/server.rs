@@ -490,7 +490,12 @@ fn identity(cluster: &config::node::ClusterSection, key: ClusterKey) -> Result<I
 fn check_files(config: &mut NodeConfig) {
     let ports = u64::from(config.media_ports.end().saturating_sub(*config.media_ports.start()));
     let wanted = ports + config.streams.connections_max as u64 + SPARE_FILES;
-    match raise_open_files(wanted) {
+    let limit = raise_open_files(wanted);
+    if let Some(last) = limit.as_ref().ok().and_then(|now| i32::try_from(wanted.min(*now) - 1).ok()) {
+        // The kernel stops a process for 8 ms or more each time that it doubles its table of files, so it grows it now.
+        let _ = rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), last);
+    }
+    match limit {
         Ok(now) if now >= wanted => {}
         Ok(now) => {
             let left = usize::try_from(now.saturating_sub(ports + SPARE_FILES)).unwrap_or(usize::MAX);
