@@ -234,7 +234,7 @@ impl Relay for MemoryRelay {
         noticed.extend(closed.map(|((id, number), _)| RelayEvent::Attachment {
             id,
             number,
-            event: if now.as_nanos() / 1_000_000_000 % 2 == 0 {
+            event: if (now.as_nanos() / 1_000_000_000).is_multiple_of(2) {
                 env::AttachmentEvent::Closed
             } else {
                 env::AttachmentEvent::Failed("connection-lost")

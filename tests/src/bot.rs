@@ -124,7 +124,8 @@ impl Stream {
     /// When it is not among the next 20 s of audio.
     pub fn receive_event(&mut self, event: &str) -> (Value, usize) {
         let found = (0..1_000).map(|before| (self.receive(), before)).find(|(it, _)| it["event"] == event);
-        found.unwrap_or_else(|| panic!("no {event}"))
+        assert!(found.is_some(), "no {event}");
+        found.unwrap_or_default()
     }
 }
 

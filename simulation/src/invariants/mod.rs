@@ -366,10 +366,8 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     let homes: Vec<IpAddr> = (0..plan.homes).map(plan::home).collect();
     let minority = MuteMinority::new(homes.clone(), detect / 2, effects.clone());
     let early = NothingEarly::new(effects.clone(), plan.variety).keeping(plan.keeps_floating().is_some());
-    let mut all: Vec<Box<dyn Invariant>> = vec![
-        Box::new(Limits::default()),
-        Box::new(Slots::default()),
-        Box::new(queues::InOrder::default()),
+    let mut all = of_channels();
+    all.extend::<[Box<dyn Invariant>; _]>([
         Box::new(CountedOnce::new(plan.variety)),
         Box::new(NoFalseRefusal::new(effects.clone())),
         Box::new(ExceptKept::new(plan, &world.guards, |_| true, OneSender::new(homes.clone()))),
@@ -399,7 +397,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(LiveFirst::default()),
         Box::new(EmergencyCallsPass::new(plan.variety)),
         Box::new(Hidden::new(effects.clone())),
-    ];
+    ]);
     all.extend(plan.prepaid().map(|prepaid| Box::new(PaidFor::new(prepaid)) as Box<dyn Invariant>));
     all.extend(
         (0..plan.transfers.len()).map(|place| Box::new(PaidFor::of_transfer(place)) as Box<dyn Invariant>),
@@ -431,6 +429,11 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         all.push(Box::new(Redirected::new(plan, effects.clone())));
     }
     all
+}
+
+/// The invariants about the channels that calls hold and wait for.
+fn of_channels() -> Vec<Box<dyn Invariant>> {
+    vec![Box::new(Limits::default()), Box::new(Slots::default()), Box::new(queues::InOrder::default())]
 }
 
 /// The additional invariants of a world with accounts.

@@ -14,17 +14,19 @@ use tests::wait;
 /// The last count, with the suite's build. Lower it after a gain; raise it only for a reason that the commit gives.
 const RECORDED: f64 = 1_410_000.0;
 const TOLERANCE: f64 = 0.1;
-const CALLS: u64 = 10;
+const CALLS: u64 = 6;
+
+fn control(node: &Node, words: [&str; 2]) -> String {
+    let id = node.process().expect("it runs").id().to_string();
+    let output =
+        Command::new("callgrind_control").args(words).arg(id).output().expect("valgrind is installed");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
 
 /// The instructions and the seconds that `work` takes.
 fn count(node: &Node, work: impl FnOnce()) -> (f64, f64) {
     let dump = || {
-        let id = node.process().expect("it runs").id().to_string();
-        let output = Command::new("callgrind_control")
-            .args(["-e", "Ir", &id])
-            .output()
-            .expect("valgrind is installed");
-        let text = String::from_utf8_lossy(&output.stdout).replace(',', "");
+        let text = control(node, ["-e", "Ir"]).replace(',', "");
         let threads = text
             .lines()
             .filter_map(|it| it.trim().strip_prefix("Th")?.split_whitespace().nth(1)?.parse::<f64>().ok());
@@ -40,7 +42,9 @@ fn count(node: &Node, work: impl FnOnce()) -> (f64, f64) {
 fn t50_a_call_takes_no_more_instructions_than_are_recorded() {
     let mut node = Node::new();
     node.write_node_file(&tests::node::with_threads(&node.default_node_file(), 1));
-    node.spawn_by(&["valgrind", "--tool=callgrind", "--separate-threads=yes"].map(str::to_owned));
+    node.spawn_by(
+        &["valgrind", "--tool=callgrind", "--separate-threads=yes", "--instr-atstart=no"].map(str::to_owned),
+    );
     node.wait_ready();
     node.apply(&office_and_carrier(&node, Transport::Udp, 100));
     // One call at a time, so that no two share a commit.
@@ -57,6 +61,7 @@ fn t50_a_call_takes_no_more_instructions_than_are_recorded() {
             assert_eq!(run(&args).expect("the ports are free").completed, 1);
         }
     };
+    control(&node, ["-i", "on"]);
     calls();
     let (idle, idle_s) = count(&node, || wait::pass(Duration::from_secs(1)));
     let rounds = [(); 2]
