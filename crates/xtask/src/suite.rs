@@ -57,7 +57,6 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         .stage("architecture", || Tests::new("default", ARCHITECTURE).run())
         .idle("simulation", move || simulation(length))
         .idle("docs-examples", || nextest::workspace("test").args(["--doc"]).run())
-        .idle("deny", lint::deny)
         .idle("scripts", scripts::check)
         .stage("scenarios", move || scenarios(length))
         .join();
@@ -66,10 +65,11 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         None => stages,
     };
     match length {
-        Length::Test => stages.on_request("docs", lint::docs),
+        Length::Test => stages.on_request("docs", lint::docs).on_request("deny", lint::deny),
         // Each takes minutes. What the fuzz targets assert, seeded tests of each crate assert, too.
         Length::Prove => stages
             .stage("docs", lint::docs)
+            .stage("deny", lint::deny)
             .stage("ebpf", ebpf::check)
             .stage("kernel", || Tests::new("scenarios", MEDIA).run_with(|run| run.env("BANYAN_KERNEL", "on")))
             .stage("alerts", alerts::check)
