@@ -24,6 +24,7 @@ impl Collector {
     /// # Panics
     /// When the schema is not installed (`cargo xtask test` installs it).
     pub fn start() -> Self {
+        crate::place::isolate_for_kernel();
         let dir = TempDir::with_prefix("banyan-otlp-").expect("a temporary directory");
         let mut command = python();
         command.arg(source::root().join("tests/peers/otlp.py"));

@@ -20,10 +20,7 @@ impl Place {
     /// # Errors
     /// When every block is taken.
     pub fn take() -> io::Result<Self> {
-        if is_kernel_forced() {
-            static ISOLATED: std::sync::Once = std::sync::Once::new();
-            ISOLATED.call_once(crate::netns::isolate);
-        }
+        isolate_for_kernel();
         let start = std::process::id() % BLOCKS;
         for step in 0..BLOCKS {
             let block = (start + step) % BLOCKS;
@@ -51,6 +48,14 @@ impl Place {
 /// Whether nodes on loopback get `media.kernel = "on"`, in a network namespace of the test's own.
 pub fn is_kernel_forced() -> bool {
     std::env::var_os("BANYAN_KERNEL").is_some()
+}
+
+/// Moves the test into that namespace, once. It must precede the test's first socket.
+pub fn isolate_for_kernel() {
+    static ISOLATED: std::sync::Once = std::sync::Once::new();
+    if is_kernel_forced() {
+        ISOLATED.call_once(crate::netns::isolate);
+    }
 }
 
 const BLOCKS: u32 = 192 * 256;
