@@ -69,7 +69,7 @@ pub(crate) fn holds(commands: &[live::Command]) -> bool {
 }
 
 /// A batch is positional, and ends with a list of commands. Commands with numbered fields stand behind the length
-/// [`NUMBERED`], which no positional list has.
+/// `NUMBERED`, which no positional list has.
 impl Serialize for Batch {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let head = (self.node, self.incarnation, self.seq, self.shard);

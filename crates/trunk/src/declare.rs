@@ -1,6 +1,6 @@
 //! The one declaration of a setting: its number, name, type, default, check, meaning and first version.
 //!
-//! [`settings!`] derives the struct, its defaults, its stored form and the gate for mixed clusters from it. `config` walks
+//! `settings!` derives the struct, its defaults, its stored form and the gate for mixed clusters from it. `config` walks
 //! the same declaration to parse, check and print the setting, and to write OpenAPI and the reference page.
 
 /// Declares a table of settings. Each is written as `NUMBER name: Type = default, Check, since VERSION;` below its meaning.
