@@ -138,6 +138,8 @@ impl Dispatch {
                         found.into_iter().for_each(|found| self.raft.answer_rollups(from, found));
                     }
                     Some(Received::Rollups(found)) => self.take_rollups(from, found),
+                    Some(Received::WantsFrozen(range)) => self.shards.send_frozen(from, range),
+                    Some(Received::Frozen(range, calls)) => self.shards.receive_frozen(range, calls),
                     None => {}
                 }
             }

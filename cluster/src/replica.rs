@@ -31,6 +31,9 @@ pub trait Applied: Send + 'static {
         let _ = record;
     }
 
+    /// This node has read the calls that shards have frozen of one of its homes, and can carry them.
+    fn frozen_calls_read(&mut self) {}
+
     /// A snapshot replaced the state at this index, because this node was far behind. There are no deltas for the
     /// skipped entries.
     fn replaced(&mut self, index: u64) {

@@ -218,6 +218,8 @@ fn plain(command: &Command) -> &'static str {
             ShardCommand::Fetch(_) => "shard-fetch",
             ShardCommand::Withdraw(..) => "shard-withdraw",
             ShardCommand::WriteOff(_) => "shard-write-off",
+            ShardCommand::FetchFrozen(_) => "shard-fetch-frozen",
+            ShardCommand::HandOver(_) => "shard-hand-over",
         },
         Command::Orders(_) => "orders",
     }

@@ -19,7 +19,7 @@ use crate::codec::{self, DecodeError};
 use crate::command::Stamped;
 use crate::lease;
 use crate::projection::{Lines, RollupsFound, RollupsWanted, Span};
-use crate::shard::ShardId;
+use crate::shard::{FrozenCalls, FrozenRange, ShardId};
 
 /// One message.
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,6 +46,10 @@ pub(super) enum Frame {
     WantsRollups(RollupsWanted),
     /// The response.
     Rollups(RollupsFound),
+    /// A home's holder asks for calls that a shard has frozen. Since version 14.
+    WantsFrozen(FrozenRange),
+    /// The response; `None` if the sender has not applied the fence.
+    Frozen(FrozenRange, Option<FrozenCalls>),
 }
 
 /// Identifies a request. Each incarnation starts at a random number, so stale responses match nothing.

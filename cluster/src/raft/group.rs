@@ -30,7 +30,7 @@ use super::{Leader, Place, Received, Stopped};
 use crate::cluster::Seams;
 use crate::command::{Batch, Stamped};
 use crate::log::Log;
-use crate::shard::ShardId;
+use crate::shard::{FrozenCalls, FrozenRange, ShardId};
 
 /// A node's part in one group.
 #[derive(Clone)]
@@ -140,6 +140,16 @@ impl Group {
     pub(crate) fn refuse(&self, node: NodeId, batch: &Batch) {
         // If this frame is lost, the node's resend timer covers it.
         self.exchange.send(node.0, Purpose::Raft, &Frame::Refused(batch.incarnation, batch.seq));
+    }
+
+    /// Asks a replica of a shard for frozen calls.
+    pub(crate) fn ask_frozen(&self, node: NodeId, range: FrozenRange) {
+        self.exchange.send(node.0, Purpose::Snapshot, &Frame::WantsFrozen(range));
+    }
+
+    /// Responds to that.
+    pub(crate) fn answer_frozen(&self, node: NodeId, range: FrozenRange, calls: Option<FrozenCalls>) {
+        self.exchange.send(node.0, Purpose::Snapshot, &Frame::Frozen(range, calls));
     }
 
     /// The current leader and term.
@@ -255,6 +265,8 @@ impl Group {
             Ok(Frame::Kept(upto)) => return Some(Received::Kept(upto)),
             Ok(Frame::WantsRollups(wanted)) => return Some(Received::WantsRollups(wanted)),
             Ok(Frame::Rollups(found)) => return Some(Received::Rollups(found)),
+            Ok(Frame::WantsFrozen(range)) => return Some(Received::WantsFrozen(range)),
+            Ok(Frame::Frozen(range, calls)) => return Some(Received::Frozen(range, calls)),
             Err(error) => answers.complain(from.0, error),
         }
         None

@@ -145,6 +145,10 @@ pub(crate) enum Received {
     WantsRollups(RollupsWanted),
     /// Another node's rollups, for those that this one lacks.
     Rollups(RollupsFound),
+    /// Another node asks for calls that a shard has frozen.
+    WantsFrozen(crate::shard::FrozenRange),
+    /// A replica's response to this node.
+    Frozen(crate::shard::FrozenRange, Option<crate::shard::FrozenCalls>),
 }
 
 impl Raft {

@@ -78,6 +78,11 @@ impl Audience {
         lock(&self.0.node).unknown(&batch);
     }
 
+    /// This node has read the frozen calls of one of its homes.
+    pub(super) fn frozen_calls_read(&self) {
+        lock(&self.0.node).frozen_calls_read();
+    }
+
     /// Calls of this node's have ended in a shard.
     pub(super) fn ended(&self, records: &[Arc<CallRecord>]) {
         records.iter().for_each(|record| lock(&self.0.node).ended(record));

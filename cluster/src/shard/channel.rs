@@ -36,6 +36,10 @@ pub enum ShardCommand {
     Withdraw(ShardId, CallId),
     /// Abandons a lost shard: no further events are expected from it.
     WriteOff(ShardId),
+    /// Moves calls that a shard has frozen to the main group. Since version 14.
+    FetchFrozen(Vec<Arc<CallRecord>>),
+    /// Asks the shards to hand over the frozen calls that they still have of a home. Since version 14.
+    HandOver(HomeId),
 }
 
 impl ShardCommand {
@@ -43,7 +47,7 @@ impl ShardCommand {
     pub(crate) fn weight(&self) -> usize {
         match self {
             ShardCommand::Events(_, batch) => batch.messages.len().max(1),
-            ShardCommand::Fetch(calls) => calls.len().max(1),
+            ShardCommand::Fetch(calls) | ShardCommand::FetchFrozen(calls) => calls.len().max(1),
             _ => 1,
         }
     }
@@ -62,6 +66,8 @@ pub enum Order {
     Fence(HomeId, Epoch),
     /// The main group has this call.
     Forget(CallId),
+    /// Like `Fence`, but the answered calls stay, unchanged, for the home's holder to read. Since version 14.
+    Freeze(HomeId, Epoch),
 }
 
 /// An event that a shard reports to the main group.

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use call::{Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Ports};
+use machine::Instant;
 use machine::museum::planted;
 
 use super::member::Member;
+use super::takeover::Takeover;
 use super::{MainGroup, ShardCommand, ShardId};
 use crate::command::{Command, Outcome};
 use crate::proposer::Urgency;
@@ -26,6 +28,8 @@ pub(super) struct Router {
     ways: BTreeMap<Key, CallRouting>,
     /// Calls that wait for revoked quota to return.
     deferred: BTreeSet<Key>,
+    /// This node's homes whose calls from an earlier epoch are in shards.
+    pub(super) takeovers: BTreeMap<HomeId, Takeover>,
 }
 
 #[derive(Default)]
@@ -46,11 +50,15 @@ struct CallRouting {
 
 impl Router {
     pub(super) fn new(main: Arc<MainGroup>) -> Router {
-        Router { main, members: BTreeMap::new(), ways: BTreeMap::new(), deferred: BTreeSet::new() }
+        let (members, ways, deferred, takeovers) = Default::default();
+        Router { main, members, ways, deferred, takeovers }
     }
 
     /// Proposes a command, or keeps it until that can be done.
     pub(super) fn propose(&mut self, key: Key, command: CallCommand, urgency: Urgency) {
+        if let Some(takeover) = self.takeovers.get_mut(&key.0) {
+            takeover.fetch(&self.main, key.2);
+        }
         let chosen = if let CallCommand::Admit(admit) = &command { self.choose(key, admit) } else { None };
         let way = self
             .ways
@@ -241,6 +249,31 @@ impl Router {
         let held = self.main.replica.read(|state| state.held(self.main.config.node));
         let is_held = |key: &Key| held.iter().any(|it| (it.home, it.epoch) == (key.0, key.1));
         self.ways.retain(|key, way| way.group == ShardId::MAIN || is_held(key));
+    }
+
+    /// Starts, continues and ends takeovers. Returns when to be called again, and whether one has just become complete.
+    pub(super) fn tend_takeovers(&mut self) -> (Option<Instant>, bool) {
+        let claimed = self.main.replica.read(|state| {
+            let mut held = state.held(self.main.config.node);
+            held.retain(|it| state.version().freezes_calls() && state.shards().claimed_at(it.home).is_some());
+            held
+        });
+        let mut before = std::mem::take(&mut self.takeovers);
+        let (mut next, mut has_completed) = (None, false);
+        for held in claimed {
+            let known = before.remove(&held.home).filter(|it| it.epoch() == held.epoch);
+            let mut takeover = known.unwrap_or_else(|| Takeover::new(self.main.now(), held.home, held.epoch));
+            let was_complete = takeover.is_complete();
+            next = next.into_iter().chain(takeover.round(&self.main, &self.members)).min();
+            has_completed |= takeover.is_complete() && !was_complete;
+            self.takeovers.insert(held.home, takeover);
+        }
+        (next, has_completed)
+    }
+
+    /// The takeover of a home in its present epoch.
+    pub(super) fn takeover(&self, state: &State, home: HomeId) -> Option<&Takeover> {
+        self.takeovers.get(&home).filter(|it| state.holds(self.main.config.node, home, it.epoch()))
     }
 
     /// Whether a shard's record is the one from which this node carries a call.

@@ -10,6 +10,7 @@ use machine::Instant;
 use machine::museum::planted;
 
 use super::channel::RECORDS_MAX;
+use super::frozen::{FrozenCalls, FrozenRange, RESPONSE_RECORDS_MAX};
 use super::member::{Member, lock};
 use super::router::Router;
 use super::upkeep::{EarlyFrames, Upkeep};
@@ -133,6 +134,39 @@ impl Shards {
 
     /// Takes part in the shards that name this node, and, while it leads the main group, decides which there are.
     pub(crate) async fn run(self: Arc<Self>, life: Incarnation) {
+        futures::join!(self.keep_shards(life), self.take_over());
+    }
+
+    /// Takes over the frozen calls of this node's homes.
+    async fn take_over(&self) {
+        loop {
+            let woken = self.main.audience.woken();
+            let (next, has_completed) = lock(&self.router).tend_takeovers();
+            if has_completed {
+                self.main.audience.frozen_calls_read();
+            }
+            match next {
+                Some(next) => self.main.at_most(next.since(self.main.now()), woken).await,
+                None => woken.await,
+            }
+        }
+    }
+
+    /// Responds to a node that asks for frozen calls.
+    pub(crate) fn send_frozen(&self, to: NodeId, range: FrozenRange) {
+        let member = lock(&self.router).members.get(&range.shard).cloned();
+        let calls = member.and_then(|it| it.read(|state| state.frozen(&range, RESPONSE_RECORDS_MAX)));
+        self.main.group.answer_frozen(to, range, calls);
+    }
+
+    /// Handles such a response.
+    pub(crate) fn receive_frozen(&self, range: FrozenRange, calls: Option<FrozenCalls>) {
+        if let Some(takeover) = lock(&self.router).takeovers.get_mut(&range.home) {
+            takeover.receive(self.main.now(), range, calls);
+        }
+    }
+
+    async fn keep_shards(&self, life: Incarnation) {
         let (main, mut has_wished) = (&self.main, false);
         let (node, size) = (main.config.node, main.config.shard_size);
         for (id, (member, replicas)) in std::mem::take(&mut *lock(&self.opened)) {
@@ -280,6 +314,9 @@ impl Shards {
 
     /// Takes the calls of a home to the main group while they go on, so that its next holder need not wait for them.
     pub async fn gather(&self, home: HomeId) {
+        while lock(&self.router).takeovers.get_mut(&home).is_some_and(|it| it.fetch_batch(&self.main) > 0) {
+            self.main.proposer.ask(Command::Tick).await;
+        }
         for member in self.members() {
             while lock(&self.router).fetch_some(&member, Some(home), RECORDS_MAX) == RECORDS_MAX {
                 self.main.proposer.ask(Command::Tick).await;
@@ -295,6 +332,13 @@ impl Shards {
         }
         let since = self.main.replica.read(|state| state.shards().awaited_since(state, home));
         since.is_some_and(|at| self.main.replica.time().since(at) < self.main.config.detect * CLAIM_PATIENCE)
+            && !self.has_read_frozen_calls(home)
+    }
+
+    /// Whether this node has read the calls of a home that shards have frozen.
+    pub fn has_read_frozen_calls(&self, home: HomeId) -> bool {
+        let router = lock(&self.router);
+        self.main.replica.read(|state| router.takeover(state, home).is_some_and(|it| it.is_complete()))
     }
 
     /// Waits until that is so no more.
@@ -330,7 +374,10 @@ impl Shards {
         }
         let router = lock(&self.router);
         let kept = router.members.values().find_map(|it| it.read(|state| state.call(call).cloned()));
-        self.main.replica.read(|state| whole(state).or(kept.filter(|it| router.is_current(state, it))))
+        let frozen = |state: &State| router.takeover(state, state.summary(call)?.home)?.record(state, call);
+        self.main.replica.read(|state| {
+            whole(state).or(kept.filter(|it| router.is_current(state, it))).or_else(|| frozen(state))
+        })
     }
 
     /// The same for all calls of a home.
@@ -341,6 +388,7 @@ impl Shards {
         }
         self.main.replica.read(|state| {
             records.retain(|it| router.is_current(state, it));
+            records.extend(router.takeover(state, home).into_iter().flat_map(|it| it.records(state)));
             records.extend(
                 state.calls().filter(|it| it.home == home).take(state.call_counts().of_home(home)).cloned(),
             );

@@ -15,7 +15,9 @@ use serde::{Deserialize, Serialize};
 use trunk::Scope;
 
 use super::channel::RECORDS_MAX;
-use super::{Admitted, ChannelEnd, MessageBatch, Nonce, Order, ShardEvent, ShardId};
+use super::{
+    Admitted, ChannelEnd, FrozenCalls, FrozenRange, MessageBatch, Nonce, Order, ShardEvent, ShardId,
+};
 use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict};
 use crate::sections;
 use crate::state::{NonceUses, SnapshotError};
@@ -85,6 +87,15 @@ impl ShardState {
             batch.messages.truncate(first_left);
         }
         batch
+    }
+
+    /// At most `most` frozen calls; `None` until the fence is applied.
+    pub fn frozen(&self, range: &FrozenRange, most: usize) -> Option<FrozenCalls> {
+        self.fences.get(&range.home).filter(|fence| **fence >= range.epoch && range.first <= range.last)?;
+        let calls = self.calls.range(range.first..=range.last).map(|(_, record)| record);
+        let mut calls = calls.filter(|it| it.home == range.home && it.epoch < range.epoch);
+        let records = calls.by_ref().take(most).cloned().collect();
+        Some(FrozenCalls { records, more_from: calls.next().map(|it| it.id), events: self.awaited })
     }
 
     /// Whether a batch was applied.
@@ -191,30 +202,40 @@ impl ShardState {
         let answer = match order {
             Order::Lend(scope, tokens) => return *self.tokens.entry(scope.clone()).or_default() += tokens,
             Order::Forget(call) => return drop(self.forget(*call)),
-            Order::Recall(scope) if planted("returned-tokens-kept") => ShardEvent::Returned(scope.clone()),
             Order::Recall(scope) => {
-                self.tokens.remove(scope);
-                ShardEvent::Returned(scope.clone())
+                if !planted("returned-tokens-kept") {
+                    self.tokens.remove(scope);
+                }
+                Some(ShardEvent::Returned(scope.clone()))
             }
             Order::RecallNonce(nonce) => {
                 self.spent.take(&nonce.any_use(), self.time);
-                ShardEvent::ReturnedNonce(*nonce)
+                Some(ShardEvent::ReturnedNonce(*nonce))
             }
-            Order::Fence(home, epoch) => {
-                self.fences.insert(*home, *epoch);
-                if planted("shard-unfenced") {
-                    self.fences.remove(home);
-                }
-                let orphans = self.calls.values().filter(|it| it.home == *home && it.epoch < *epoch);
-                for record in orphans.cloned().collect::<Vec<_>>() {
-                    self.forget(record.id);
-                    self.post.write(ShardEvent::HandedOver(record));
-                }
-                ShardEvent::Cleared(*home, *epoch)
+            Order::Fence(home, epoch) => self.fence(*home, *epoch, |_| true),
+            // The main group decides whether a ringing call goes on.
+            Order::Freeze(home, epoch) => {
+                self.fence(*home, *epoch, |it| matches!(it.phase, Phase::Ringing { .. }))
             }
         };
-        self.post.write(answer);
+        answer.into_iter().for_each(|answer| self.post.write(answer));
         self.awaited = self.post.written();
+    }
+
+    /// Refuses a home's earlier epochs from now on, and hands over those of their calls that `leaves`. Returns the event to
+    /// report if none stays.
+    fn fence(&mut self, home: HomeId, epoch: Epoch, leaves: fn(&CallRecord) -> bool) -> Option<ShardEvent> {
+        self.fences.entry(home).and_modify(|fence| *fence = epoch.max(*fence)).or_insert(epoch);
+        if planted("shard-unfenced") {
+            self.fences.remove(&home);
+        }
+        let orphans = self.calls.values().filter(|it| it.home == home && it.epoch < epoch);
+        let (leaving, staying): (Vec<_>, Vec<_>) = orphans.cloned().partition(|it| leaves(it));
+        for record in leaving {
+            self.forget(record.id);
+            self.post.write(ShardEvent::HandedOver(record));
+        }
+        staying.is_empty().then_some(ShardEvent::Cleared(home, epoch))
     }
 
     fn keep(&mut self, record: Arc<CallRecord>) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::{Admit, CallId, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, Refuse};
+use call::{Admit, CallId, CallRecord, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, Refuse};
 use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use trunk::{Direction, Name, Party, Scope, Slot};
@@ -49,6 +49,14 @@ impl CallSummary {
     /// The trunk that it is billed on.
     pub(crate) fn billed_on(&self) -> Option<&Name> {
         self.caller.trunk().or(self.callee.trunk())
+    }
+
+    /// The call's record under the key that the main group knows it by.
+    pub(crate) fn keyed(&self, mut record: Arc<CallRecord>) -> Arc<CallRecord> {
+        if record.admit.key != self.key {
+            Arc::make_mut(&mut Arc::make_mut(&mut record).admit).key = self.key;
+        }
+        record
     }
 
     /// The CDR of a call whose record is lost. Its duration is unknown, so it ends at its last known event.

@@ -262,7 +262,13 @@ impl State {
         let moved_at = if from == to { home.moved_at } else { self.time };
         let home = Home { holder: to, epoch, moved_at, ..home.clone() };
         self.roster.set_home(id, Some(home));
-        if from.is_some_and(|from| self.shards.claim(id, from, epoch, self.time)) {
+        let may_be_frozen = self.version().freezes_calls() && self.shards.claimed_at(id).is_some();
+        if may_be_frozen && to.is_none() {
+            // Other homes can adopt only calls that the main group has.
+            self.shards.hand_over(id);
+        }
+        let freezes = self.version().freezes_calls() && to.is_some();
+        if from.is_some_and(|from| self.shards.claim(id, from, epoch, self.time, freezes)) || may_be_frozen {
             deltas.push(Delta::Shards);
         }
         if from != to {

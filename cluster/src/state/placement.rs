@@ -1,7 +1,7 @@
 //! Deterministic placement of homes and calls: every node computes the same result.
 //!
 //! A home goes to the eligible node in its region that would hold the fewest homes for its weight; then to the zone
-//! with the fewest. Ties, and calls, are placed by rendezvous hashing (the node with the highest fixed hash of the key
+//! with the fewest; then, after a death, to a node that has its calls in a shard. Ties, and calls, are placed by rendezvous hashing (the node with the highest fixed hash of the key
 //! and its id wins), so that a key moves only when it must. Hashing alone often puts three homes of a dead node on one
 //! survivor.
 
@@ -172,12 +172,14 @@ impl State {
         let able =
             able.filter(|(_, state)| place == Place::Orphan || (state.drained.is_none() && !state.exhausted));
         let shares = Shares::beside(self, id);
+        let lost_by = home.holder.filter(|_| place == Place::Orphan && self.version().freezes_calls());
         let best = able.min_by_key(|(node, state)| {
             let score = score(b'h', home.name.as_bytes(), **node);
             (
                 state.drained.is_some(),
                 state.exhausted,
                 shares.rank(**node, state),
+                !lost_by.is_some_and(|holder| self.shards.is_replica_for(**node, holder)),
                 std::cmp::Reverse(score),
                 **node,
             )

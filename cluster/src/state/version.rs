@@ -78,7 +78,9 @@ gates! {
         /// Whether a large change can be staged.
         has_stages,
         /// Whether an answered call keeps its rates when a tariff changes.
-        pins_rates
+        pins_rates,
+        /// Whether a home's next holder reads its answered calls from their shard.
+        freezes_calls
     }
 }
 

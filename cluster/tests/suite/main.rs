@@ -9,6 +9,7 @@ mod cdr_files;
 mod certificate;
 mod crash;
 mod enrolments;
+mod frozen;
 mod golden;
 mod handover;
 mod health;

@@ -90,6 +90,11 @@ impl Net {
         self.lock().cut.extend((1..10).map(|other| (other, node)));
     }
 
+    /// Nothing passes between two nodes.
+    pub fn separate(&self, one: u64, other: u64) {
+        self.lock().cut.extend([(one, other), (other, one)]);
+    }
+
     /// Sets the percentage of frames that are lost from now on.
     pub fn lose(&self, in_a_hundred: u64) {
         self.lock().lost = in_a_hundred;

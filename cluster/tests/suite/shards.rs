@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use call::{Admit, CallCommand, CallId, LimitedBy, NodeId, Outcome as Said};
+use call::{Admit, CallCommand, CallId, HomeId, LimitedBy, NodeId, Outcome as Said};
 use cluster::shard::ShardId;
 use cluster::{CdrFilter, Command, NodePlacement, Outcome, State, Urgency};
 use env::{Disk as _, Purpose};
@@ -25,7 +25,7 @@ async fn sharded(count: u64, set: Vec<Resource>) -> Nodes {
     nodes
 }
 
-fn read<R>(nodes: &Nodes, look: impl FnOnce(&State) -> R) -> R {
+pub fn read<R>(nodes: &Nodes, look: impl FnOnce(&State) -> R) -> R {
     nodes.all().max_by_key(|it| it.applied()).unwrap().read(look)
 }
 
@@ -37,21 +37,26 @@ fn shards(nodes: &Nodes) -> Vec<Vec<u64>> {
 }
 
 /// The numbers of calls in the main group and in shards.
-fn kept(nodes: &Nodes) -> (usize, usize) {
+pub fn kept(nodes: &Nodes) -> (usize, usize) {
     read(nodes, |state| (state.calls().len(), state.call_counts().all() - state.calls().len()))
 }
 
-fn pbx() -> Scope {
+pub fn pbx() -> Scope {
     Scope::Trunk(name("t"))
 }
 
 /// Proposes a command for a node's call of this number, and waits for the outcome.
 async fn ask(nodes: &Nodes, node: u64, number: u64, command: CallCommand) -> Said {
     let cluster = nodes.node(node);
-    let held = cluster.read(|state| state.held(NodeId(node))).remove(0);
-    let (id, mut looked) =
-        (CallId::new(cluster.booted().incarnation, number), nodes.heard(node).outcomes.len());
-    cluster.shards().propose(held.home, held.epoch, id, command, Urgency::Urgent);
+    let home = cluster.read(|state| state.held(NodeId(node))).remove(0).home;
+    ask_at(nodes, node, home, CallId::new(cluster.booted().incarnation, number), command).await
+}
+
+/// The same for any call of a home that the node holds.
+pub async fn ask_at(nodes: &Nodes, node: u64, home: HomeId, id: CallId, command: CallCommand) -> Said {
+    let (cluster, mut looked) = (nodes.node(node), nodes.heard(node).outcomes.len());
+    let epoch = cluster.read(|state| state.home(home).unwrap().epoch);
+    cluster.shards().propose(home, epoch, id, command, Urgency::Urgent);
     for _ in 0..5_000 {
         pause(1).await;
         let heard = nodes.heard(node);
@@ -63,7 +68,7 @@ async fn ask(nodes: &Nodes, node: u64, number: u64, command: CallCommand) -> Sai
             }
         }
     }
-    panic!("call {number} hears nothing on node {node}")
+    panic!("call {id} gets no outcome on node {node}")
 }
 
 async fn call(nodes: &Nodes, node: u64, number: u64, change: impl FnOnce(&mut Admit)) -> Said {

@@ -7,6 +7,7 @@ use call::{CallRecord, NodeId};
 use cluster::{Applied, Batch, Command, Delta, FrameSink, Outcome};
 use machine::museum::planted;
 
+use crate::calls::actor::call::Msg;
 use crate::lock;
 use crate::observe::call_watch::CallChange;
 use crate::observe::metrics::add;
@@ -80,6 +81,9 @@ impl Applied for ApplyListener {
                     }
                 }
                 Delta::Shards => parts.keeper.look(),
+                Delta::HandedOver(record) if parts.calls.has(record.id) => {
+                    parts.calls.tell(record.id, Msg::InMainGroup);
+                }
                 Delta::Adopted { record, .. } | Delta::HandedOver(record) => parts.keeper.adopt(record),
                 Delta::Removed(node) if *node == parts.site.cluster.node() => {
                     parts.leave();
@@ -101,10 +105,13 @@ impl Applied for ApplyListener {
         parts.source_names.publish();
         let resources = parts.site.cluster.resources();
         parts.site.archive().into_iter().for_each(|archive| archive.reconfigure(&resources));
-        let homes = parts.homes.all();
-        let records = homes.iter().flat_map(|home| parts.site.cluster.records(home.id));
-        records.for_each(|it| parts.keeper.adopt(&it));
-        parts.keeper.look();
+        parts.keeper.adopt_all();
+    }
+
+    fn frozen_calls_read(&mut self) {
+        if let Some(parts) = self.parts() {
+            parts.keeper.adopt_frozen();
+        }
     }
 
     fn unknown(&mut self, batch: &Batch) {

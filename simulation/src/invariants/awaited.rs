@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use call::{HomeId, NodeId};
+use cluster::{LiveCall, State};
 use machine::{ClusterTime, Instant};
 use node::NodeHandle;
 
@@ -51,12 +52,22 @@ impl Invariant for CallsAwaited {
 /// The homes of a node that should wait, by its own reckoning: since when, and at which address.
 fn awaiting(handle: &NodeHandle) -> Vec<(HomeId, ClusterTime, IpAddr)> {
     let (node, now) = (handle.cluster().node(), handle.cluster().time());
-    handle.cluster().read(|state| {
+    let mut claimed: Vec<_> = handle.cluster().read(|state| {
         let held = state.homes().filter(|(_, home)| home.holder == Some(node));
         let claimed = held
             .filter_map(|(id, home)| Some((id, state.shards().claimed_at(id)?, home.floating()?.address)));
         claimed.filter(|(_, at, _)| now.since(*at) < DETECT * PATIENCE).collect()
-    })
+    });
+    claimed.retain(|(home, ..)| !has_every_record(handle, *home));
+    claimed
+}
+
+/// Whether a node has read the records of all calls that shards have frozen of a home.
+fn has_every_record(handle: &NodeHandle, home: HomeId) -> bool {
+    let (shards, live) = (handle.cluster().shards(), handle.cluster().read(State::live));
+    let epoch = handle.cluster().read(|state| state.home(home).map(|it| it.epoch));
+    let is_missing = |call: LiveCall<'_>| matches!(call, LiveCall::Summary(it) if it.home == home && Some(it.epoch) < epoch && shards.record(it.id).is_none());
+    shards.has_read_frozen_calls(home) && !live.iter().any(is_missing)
 }
 
 /// So many times `cluster.detect` (docs/internals/shards.md).

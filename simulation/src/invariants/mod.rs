@@ -209,9 +209,15 @@ pub(crate) fn in_shards(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
     own
 }
 
-/// Those, and what its copy of the main group has.
+/// Those, the frozen ones that it has taken over, and what its copy of the main group has.
 pub(crate) fn records(node: &NodeHandle) -> Vec<Arc<CallRecord>> {
-    let mut records = in_shards(node);
+    let (mut records, cluster) = (in_shards(node), node.cluster());
+    let held = cluster.read(|state| state.held(cluster.node()));
+    for held in held.into_iter().filter(|it| cluster.shards().has_read_frozen_calls(it.home)) {
+        let mut all = cluster.shards().records(held.home);
+        cluster.read(|state| all.retain(|it| it.epoch < held.epoch && state.summary(it.id).is_some()));
+        records.extend(all);
+    }
     node.cluster().read(|state| records.extend(state.calls().cloned()));
     records
 }

@@ -61,6 +61,11 @@ impl Ledger<'_> {
             ShardCommand::Withdraw(_, call) if self.state.calls.summaries().contains_key(call) => {}
             ShardCommand::Withdraw(id, call) => self.change(*id, |shard| _ = shard.withdrawn.insert(*call)),
             ShardCommand::WriteOff(id) => self.write_off(*id),
+            ShardCommand::FetchFrozen(calls) => self.fetch_frozen(calls),
+            ShardCommand::HandOver(home) => {
+                shards.hand_over(*home);
+                self.deltas.push(Delta::Shards);
+            }
         }
         let is_over = |it: &Shard| {
             if planted("shard-gone-with-its-calls") {
@@ -187,6 +192,22 @@ impl Ledger<'_> {
         }
     }
 
+    /// A frozen record never changes, so it does not matter who proposes it, or how late.
+    fn fetch_frozen(&mut self, calls: &[Arc<CallRecord>]) {
+        let mut has_no_holder = false;
+        for record in calls {
+            let Some(summary) = self.state.summary(record.id).filter(|it| is_orphan(self.state, it)) else {
+                continue;
+            };
+            has_no_holder |= self.state.home(summary.home).is_none_or(|it| it.holder.is_none());
+            self.change(summary.shard, |shard| shard.post.write(Order::Forget(record.id)));
+            self.take_orphan(record);
+        }
+        if has_no_holder {
+            self.state.settle(self.deltas);
+        }
+    }
+
     /// A call that its holder goes on carrying is the main group's from now on.
     pub(in crate::state) fn take_over(&mut self, record: Arc<CallRecord>) {
         if let Some((from, record)) = self.take(record) {
@@ -212,11 +233,9 @@ impl Ledger<'_> {
     }
 
     /// A record takes the place of its outline, with the same slots.
-    fn take(&mut self, mut record: Arc<CallRecord>) -> Option<(ShardId, Arc<CallRecord>)> {
+    fn take(&mut self, record: Arc<CallRecord>) -> Option<(ShardId, Arc<CallRecord>)> {
         let summary = self.remove(record.id)?;
-        if record.admit.key != summary.key {
-            Arc::make_mut(&mut Arc::make_mut(&mut record).admit).key = summary.key;
-        }
+        let record = summary.keyed(record);
         self.state.calls.insert(record.clone());
         Some((summary.shard, record))
     }

@@ -98,6 +98,11 @@ impl Shard {
         self.calls == 0 && self.grants.is_empty()
     }
 
+    /// The epoch at which it was fenced for a home, while it may have calls from before.
+    pub fn claim(&self, home: HomeId) -> Option<Epoch> {
+        self.claims.get(&home).map(|(epoch, _)| *epoch)
+    }
+
     /// The tokens that it holds for a trunk or gateway, as last reported.
     pub fn lent(&self, scope: &Scope) -> u32 {
         self.grants.get(scope).map_or(0, |grant| grant.tokens)
@@ -141,19 +146,39 @@ impl Shards {
         self.claimed_at(home).max(state.home(home).filter(|_| can_answer).map(|it| it.moved_at))
     }
 
-    /// Directs the shards that may have a home's calls to hand them over, because the home has left a node or one of
-    /// its incarnations. Returns whether there are any.
-    pub(super) fn claim(&mut self, home: HomeId, from: NodeId, epoch: Epoch, now: ClusterTime) -> bool {
+    /// Fences the shards that may have a home's calls, because the home has left a node or one of its incarnations. With
+    /// `freezes`, answered calls stay there for the next holder to read. Returns whether there are any such shards.
+    pub(super) fn claim(
+        &mut self,
+        home: HomeId,
+        from: NodeId,
+        epoch: Epoch,
+        now: ClusterTime,
+        freezes: bool,
+    ) -> bool {
         let mut is_told = false;
         for shard in self.all.values_mut().filter(|it| it.users.contains(&from)) {
             // An empty one may be lent something before a late admission of that node reaches it.
-            shard.post.write(Order::Fence(home, epoch));
+            let order = if freezes && !shard.is_empty() { Order::Freeze } else { Order::Fence };
+            shard.post.write(order(home, epoch));
             if !shard.is_empty() {
                 shard.claims.insert(home, (epoch, now));
             }
             is_told = true;
         }
         is_told
+    }
+
+    /// Directs the shards to hand over the calls of a home that they have frozen.
+    pub(super) fn hand_over(&mut self, home: HomeId) {
+        for shard in self.all.values_mut() {
+            shard.claim(home).into_iter().for_each(|epoch| shard.post.write(Order::Fence(home, epoch)));
+        }
+    }
+
+    /// Whether a node is a replica of a shard that stores calls of another.
+    pub(super) fn is_replica_for(&self, node: NodeId, user: NodeId) -> bool {
+        self.all.values().any(|it| it.calls > 0 && it.users.contains(&user) && it.replicas.contains(&node))
     }
 
     /// A node is gone for good.

@@ -287,6 +287,12 @@ impl Call {
         self.cx.has_ended() && (self.abandoned.is_open() || current.is_some_and(|it| !it.client().is_final()))
     }
 
+    /// Whether the call is a plain answered one without an open transaction: it sends nothing before its next input or deadline.
+    pub fn is_idle(&self) -> bool {
+        let is_plain = self.application.is_none() && self.transfers.is_none() && self.services.is_none();
+        self.cx.is_answered() && self.invitation.is_none() && is_plain && self.dialogs.is_idle()
+    }
+
     fn applied(&mut self, outcome: Outcome) {
         let Some(waiting) = self.cx.applied() else { return };
         if outcome == Outcome::Stale && !self.cx.is_over() {

@@ -97,6 +97,11 @@ impl Dialogs {
         dialogs
     }
 
+    /// Whether no request is in progress or waits to be sent.
+    pub fn is_idle(&self) -> bool {
+        self.exchanges.iter().next().is_none() && self.queued.is_empty() && self.rehoming.is_none()
+    }
+
     /// Bridges the caller to a callee, or to the application. A caller that is answered already keeps its leg.
     /// `is_delayed`: the callee has made the offer.
     pub fn connect(&mut self, cx: &mut Scope, caller: Leg, callee: Option<Leg>, is_delayed: bool) {

@@ -317,6 +317,8 @@ pub static PLANTS: &[Plant] = &[
     of_shards("shard-changes-slots", "a shard sends a call on to another gateway by itself", "I-4"),
     plant("shard-unfenced", "a shard takes calls of a home's former holder", "I-7")
         .within("--only isolation --nodes 6 --busy"),
+    plant("frozen-call-unfetched", "a command of a frozen call overtakes its record", "I-8")
+        .by_test("a_frozen_call_ends_before_its_turn_to_move_and_leaves_one_record"),
     plant("lent-room-used", "the main group gives away room that is lent", "I-1").within("--nodes 9 --busy"),
     plant("lent-room-not-recalled", "calls are refused while room is only lent", "I-2")
         .within("--nodes 6 --busy"),

@@ -1,5 +1,5 @@
-//! Acquires and releases homes. Acquiring binds the sockets, rebuilds the calls (ringing ones first), and then starts
-//! receiving.
+//! Acquires and releases homes. Acquiring binds the sockets, rebuilds the calls with relayed audio, adds the address, rebuilds
+//! the other calls, and then starts receiving SIP.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -257,7 +257,8 @@ impl HomeKeeper {
         let home = Arc::new(Home::new(config, context, ports));
         self.transport.bind(&sockets);
         self.homes.insert(home.clone());
-        self.rebuild_calls(&home).await;
+        let (relayed, direct) = in_order_of_rebuilding(self.site.cluster.records(home.id));
+        let mut count = self.rebuild_all(relayed).await;
         if self.site.world.addresses.is_some() {
             // Rebuilt calls must bind their media ports before the address attracts their packets.
             self.calls.settle().await;
@@ -268,21 +269,27 @@ impl HomeKeeper {
             paid_calls::limit_rules(&self.site, &self.calls);
             self.site.world.relay.adopt_rules();
         }
-        if self.homes.get(home.id).is_none() || !self.still_holds(held) {
-            self.leave(home.id).await;
-            return Ok(());
-        }
-        if config.has_hook {
-            // Other homes don't wait for it. Releasing the home ends the task.
-            home.listens(self.site.spawn("hook", self.clone().run_hook(home.clone(), sockets, awaited)));
-            return Ok(());
-        }
-        if let Err(error) = self.add_addresses(&home).await {
+        let is_lost = || self.homes.get(home.id).is_none() || !self.still_holds(held);
+        if !config.has_hook
+            && !is_lost()
+            && let Err(error) = self.add_addresses(&home).await
+        {
             self.leave(home.id).await;
             return Err(error);
         }
-        self.transport.open(&sockets);
-        self.listen(&home, sockets);
+        count += self.rebuild_all(direct).await;
+        if count > 0 {
+            tracing::info!(home = %home.name, calls = count, "calls taken over");
+        }
+        if is_lost() {
+            self.leave(home.id).await;
+        } else if config.has_hook {
+            // Other homes don't wait for it. Releasing the home ends the task.
+            home.listens(self.site.spawn("hook", self.clone().run_hook(home.clone(), sockets, awaited)));
+        } else {
+            self.transport.open(&sockets);
+            self.listen(&home, sockets);
+        }
         Ok(())
     }
 
@@ -434,12 +441,32 @@ impl HomeKeeper {
         }
     }
 
+    /// The same for all calls of this node's homes.
+    pub(crate) fn adopt_all(&self) {
+        self.homes.all().iter().for_each(|home| self.adopt_calls_of(home.id));
+        self.look();
+    }
+
+    /// The same for homes that were entered before their frozen calls were read.
+    pub(crate) fn adopt_frozen(&self) {
+        let shards = self.site.cluster.cluster().shards();
+        let late = self.homes.all().into_iter().filter(|home| shards.has_read_frozen_calls(home.id));
+        late.for_each(|home| self.adopt_calls_of(home.id));
+        self.look();
+    }
+
+    fn adopt_calls_of(&self, home: HomeId) {
+        let records = self.site.cluster.records(home);
+        lock(&self.moves.adopted).extend(records.iter().map(|record| record.id));
+    }
+
     /// Rebuilds the calls that were adopted into homes which this node holds already. Those of a home that it enters
     /// are rebuilt with it.
     async fn take_adopted(&self) {
         let adopted = std::mem::take(&mut *lock(&self.moves.adopted));
-        let records: Vec<_> = adopted.into_iter().filter_map(|call| self.site.cluster.record(call)).collect();
-        let count = self.rebuild_all(records).await;
+        let records = adopted.into_iter().filter_map(|call| self.site.cluster.record(call)).collect();
+        let (relayed, direct) = in_order_of_rebuilding(records);
+        let count = self.rebuild_all(relayed).await + self.rebuild_all(direct).await;
         if count > 0 {
             tracing::info!(calls = count, "calls of a lost home adopted");
         }
@@ -457,17 +484,8 @@ impl HomeKeeper {
         }
     }
 
-    /// Rebuilds the calls of a home.
-    async fn rebuild_calls(&self, home: &Arc<Home>) {
-        let count = self.rebuild_all(self.site.cluster.records(home.id)).await;
-        if count > 0 {
-            tracing::info!(home = %home.name, calls = count, "calls taken over");
-        }
-    }
-
-    /// Rebuilds the calls that have no actor yet, ringing ones first, in bursts. Returns their number.
+    /// Rebuilds the calls that have no actor yet, in bursts. Returns their number.
     async fn rebuild_all(&self, mut records: Vec<Arc<CallRecord>>) -> usize {
-        records.sort_by_key(|record| matches!(record.phase, Phase::Answered { .. }));
         if planted("ringing-left-behind") {
             records.retain(|it| matches!(it.phase, Phase::Answered { .. }));
         }
@@ -545,4 +563,14 @@ impl HomeKeeper {
             tracing::info!("nobody heard that this node stops; the others find out by its silence");
         }
     }
+}
+
+/// Splits records into those with media ports, answered calls first, and those without, ringing calls first.
+fn in_order_of_rebuilding(records: Vec<Arc<CallRecord>>) -> (Vec<Arc<CallRecord>>, Vec<Arc<CallRecord>>) {
+    let is_answered = |record: &Arc<CallRecord>| matches!(record.phase, Phase::Answered { .. });
+    let (mut relayed, mut direct): (Vec<_>, Vec<_>) =
+        records.into_iter().partition(|it| it.admit.ports.is_some());
+    relayed.sort_by_key(|it| !is_answered(it));
+    direct.sort_by_key(is_answered);
+    (relayed, direct)
 }

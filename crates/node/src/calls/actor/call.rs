@@ -4,7 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::call::{Arrival, Call, CallId, CallRecord, Context, Findings, Input, Output, RelayChange, Remains};
+use ::call::{
+    Arrival, Call, CallCommand, CallId, CallRecord, Change, Context, Findings, Input, Output, RelayChange,
+    Remains,
+};
 use env::{BoxFuture, RelayEntry};
 use futures::future::{Either, select};
 use machine::museum::planted;
@@ -30,6 +33,8 @@ pub(crate) enum Msg {
     Found(Box<Findings>),
     /// These look-ups are slow: the call is admitted without their results.
     Slow,
+    /// The record of a call that a shard had frozen is in the main group now.
+    InMainGroup,
     /// Fails the actor: the planted panic of the supervision test.
     #[cfg(test)]
     Panic,
@@ -89,6 +94,9 @@ pub(crate) struct State {
     unheard: bool,
     open_end: Option<OpenEnd>,
     kept: AtKept,
+    /// While the call is idle and its record is frozen in a shard: its reservations of CSeqs. Proposing them would move the
+    /// records of all such calls to the main group at once.
+    withheld: Option<Vec<CallCommand>>,
 }
 
 impl Actor for CallActor {
@@ -109,6 +117,7 @@ impl Actor for CallActor {
             unheard: false,
             open_end: None,
             kept: AtKept::default(),
+            withheld: None,
         })
     }
 
@@ -133,6 +142,7 @@ impl Actor for CallActor {
             self.wait(&me, state, msg);
             return Ok(());
         }
+        self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
         let (now, wall) = self.time(state.since);
         if matches!(msg, Msg::Due) {
             if planted("timer-outlives-its-call") {
@@ -174,8 +184,7 @@ impl Actor for CallActor {
                     call.handle_timeout(now, wall);
                 }
                 Msg::Found(findings) => call.handle(now, wall, Input::Found(findings)),
-                // The state machine exists already.
-                Msg::Slow => {}
+                Msg::Slow | Msg::InMainGroup => {}
                 #[cfg(test)]
                 Msg::Panic => std::panic::panic_any("planted"),
             }
@@ -251,7 +260,10 @@ impl CallActor {
             Begin::Record(record) => {
                 let mut ports = PortsOf::new(&self.calls, &state.home, state.id, now);
                 let time = self.calls.site.cluster.time();
-                Call::restore(now, wall, time, context, &record, &mut ports)
+                let call = Call::restore(now, wall, time, context, &record, &mut ports);
+                let is_frozen = self.calls.site.cluster.is_on_its_way(state.id);
+                state.withheld = (is_frozen && call.is_idle()).then(Vec::new);
+                call
             }
         };
         state.call = Some(Box::new(call));
@@ -310,7 +322,13 @@ impl CallActor {
                     self.calls.outlet.send_reaction(flow, bytes);
                 }
                 Output::Send { flow, bytes } => self.calls.outlet.send(&state.home, flow, bytes),
+                Output::Propose(command @ CallCommand::Change(Change::Advance(..)))
+                    if let Some(withheld) = &mut state.withheld =>
+                {
+                    withheld.push(command);
+                }
                 Output::Propose(command) => {
+                    self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
                     state.kept.proposes(&command);
                     self.calls.propose(&state.committer, state.id, &state.home, command);
                 }
@@ -364,6 +382,16 @@ impl CallActor {
             next = next.into_iter().chain([self.calls.site.now() + MUTE]).min();
         }
         self.arm(me, state, next, ended);
+    }
+
+    fn propose_withheld(
+        &self,
+        id: CallId,
+        home: &Home,
+        by: &Committer,
+        withheld: &mut Option<Vec<CallCommand>>,
+    ) {
+        withheld.take().into_iter().flatten().for_each(|command| self.calls.propose(by, id, home, command));
     }
 
     /// Sets the call's next deadline, or stops the actor if the call has ended.
