@@ -43,10 +43,22 @@ impl Outbox {
                     tokio::select! {
                         biased;
                         () = self.proposer.woken() => {}
-                        () = self.seams.spawn.sleep_until(until) => {}
+                        () = self.seams.spawn.sleep_until(until) => self.let_others_propose().await,
                     }
                 }
                 Step::Idle => self.proposer.woken().await,
+            }
+        }
+    }
+
+    /// A busy node reads its sockets at the same instant. The commands that this causes join the batch instead of waiting for
+    /// the next.
+    async fn let_others_propose(&self) {
+        for _ in 0..TURNS_MAX {
+            let before = self.proposer.backlog().commands;
+            tokio::task::yield_now().await;
+            if self.proposer.backlog().commands < before + TURN_FULL {
+                break;
             }
         }
     }
@@ -136,3 +148,7 @@ fn restamp(mut stamped: Arc<Stamped>, time: ClusterTime) -> Arc<Stamped> {
 
 /// When to try again what was refused: an election takes longer than this, its last moments don't.
 const REFUSED: Duration = Duration::from_millis(5);
+/// The number of scheduler turns for which a due batch stays open at most.
+const TURNS_MAX: usize = 4;
+/// A turn that adds this many commands may have ended before all tasks have run.
+const TURN_FULL: usize = 2;

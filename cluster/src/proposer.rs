@@ -35,10 +35,8 @@ pub enum Urgency {
 pub struct Pace {
     /// Below this many commands per 100 ms, an urgent command is sent as soon as no batch is in flight.
     pub quiet: u32,
-    /// The least time between two batches above that.
+    /// Above that, urgent commands are sent at multiples of this interval, so that they share a write.
     pub interval: Duration,
-    /// From this many commands in a batch on, the interval doubles, so that more commands share a write.
-    pub crowd: usize,
     /// The longest that a command waits which is wanted soon.
     pub soon: Duration,
     /// The longest that a lazy command waits.
@@ -53,9 +51,8 @@ pub struct Pace {
 impl Default for Pace {
     fn default() -> Pace {
         Pace {
-            quiet: 400,
-            interval: Duration::from_micros(1000),
-            crowd: 4,
+            quiet: 100,
+            interval: Duration::from_millis(6),
             soon: Duration::from_millis(6),
             lazy: Duration::from_millis(20),
             resend: Duration::from_millis(500),
@@ -104,8 +101,6 @@ struct Stream {
     wanted_by: Instant,
     under_way: Option<InFlightBatch>,
     sent_at: Instant,
-    /// Whether the last batch had at least `Pace::crowd` commands.
-    crowded: bool,
     /// The start of the current 100 ms window, its command count, and the count of the window before it.
     rate: (Instant, u32, u32),
     /// Another process has this node's name now: nothing is sent any more.
@@ -170,7 +165,6 @@ impl Proposer {
             wanted_by: Instant::ZERO,
             under_way: None,
             sent_at: Instant::ZERO,
-            crowded: false,
             rate: (Instant::ZERO, 0, 0),
             fenced: false,
         };
@@ -273,9 +267,8 @@ impl Proposer {
             return Step::Idle;
         }
         let due = match stream.urgent {
-            true if stream.rate.2 < pace.quiet => stream.sent_at,
-            true => stream.sent_at + pace.interval * if stream.crowded { 2 } else { 1 },
-            // Under load, batches fill quickly and the next one is sent soon.
+            true if stream.rate.2 < pace.quiet || stream.open.len() >= BATCH_MAX => stream.sent_at,
+            true => stream.sent_at.next_tick(pace.interval),
             false => stream.wanted_by,
         };
         if now < due && stream.sent_at != Instant::ZERO {
@@ -375,6 +368,7 @@ impl Proposer {
             (None, Urgency::Lazy) => now + pace.lazy,
         };
         let sooner = wanted_by < stream.wanted_by || (is_urgent && !stream.urgent);
+        let fills = stream.open.len() + 1 == BATCH_MAX;
         if first || sooner {
             stream.wanted_by = wanted_by;
         }
@@ -385,7 +379,7 @@ impl Proposer {
         }
         stream.open.push(command);
         // While a batch is under way its end wakes the sender.
-        let wake = (first || sooner) && stream.under_way.is_none();
+        let wake = (first || sooner || fills) && stream.under_way.is_none();
         drop(stream);
         if wake {
             self.shared.wake.notify_one();
@@ -428,7 +422,6 @@ impl Stream {
         self.asks = later;
         self.asks.iter_mut().for_each(|(at, _)| *at -= taken);
         self.urgent &= !self.open.is_empty();
-        self.crowded = commands.len() >= pace.crowd;
         self.count(now, commands.len());
         self.sent_at = now;
         let (node, incarnation, seq) = (self.node, self.incarnation, self.seq);
@@ -522,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn an_urgent_command_goes_at_once_after_a_pause_and_a_millisecond_apart_under_load() {
+    fn under_load_an_urgent_command_goes_at_once_after_a_pause_and_otherwise_at_the_next_interval() {
         let (proposer, clock) = busy();
         proposer.tell(Command::Tick, Urgency::Urgent);
         let first = sent(&proposer, clock.now()).expect("at once");
@@ -531,8 +524,9 @@ mod tests {
         proposer.tell(Command::Tick, Urgency::Urgent);
         assert!(sent(&proposer, clock.turn(900)).is_none());
         apply(&proposer, &first);
-        assert!(sent(&proposer, clock.turn(99)).is_none());
-        assert_eq!(sent(&proposer, clock.turn(1)).expect("after a millisecond").batch.seq, 2);
+        // The clock began at 2,000 ms, and 2,004 is a multiple of 6.
+        assert!(sent(&proposer, clock.turn(3_099)).is_none());
+        assert_eq!(sent(&proposer, clock.turn(1)).expect("at 2,004 ms").batch.seq, 2);
     }
 
     #[test]
@@ -544,25 +538,27 @@ mod tests {
         assert!(sent(&proposer, clock.turn(10)).is_none());
         apply(&proposer, &first);
         assert!(sent(&proposer, clock.now()).is_some());
-        // 400 commands in a tenth of a second end the quiet.
+        // 100 commands in a tenth of a second end the quiet.
         let (proposer, clock) = booted();
-        (0..400).for_each(|_| proposer.tell(Command::Tick, Urgency::Urgent));
+        (0..100).for_each(|_| proposer.tell(Command::Tick, Urgency::Urgent));
         apply(&proposer, &sent(&proposer, clock.now()).expect("at once"));
         proposer.tell(Command::Tick, Urgency::Urgent);
         apply(&proposer, &sent(&proposer, clock.turn(100_000)).expect("long ago"));
         proposer.tell(Command::Tick, Urgency::Urgent);
-        assert!(sent(&proposer, clock.turn(999)).is_none());
+        // From 2,100 to 2,106 ms.
+        assert!(sent(&proposer, clock.turn(5_999)).is_none());
         assert!(sent(&proposer, clock.turn(1)).is_some());
     }
 
     #[test]
-    fn after_a_crowd_the_next_batch_waits_twice_as_long() {
+    fn a_full_batch_does_not_wait_for_the_interval() {
         let (proposer, clock) = busy();
-        (0..4).for_each(|_| proposer.tell(Command::Tick, Urgency::Urgent));
-        apply(&proposer, &sent(&proposer, clock.now()).expect("at once"));
         proposer.tell(Command::Tick, Urgency::Urgent);
-        assert!(sent(&proposer, clock.turn(1999)).is_none());
-        assert!(sent(&proposer, clock.turn(1)).is_some());
+        apply(&proposer, &sent(&proposer, clock.now()).expect("at once"));
+        (1..BATCH_MAX).for_each(|_| proposer.tell(Command::Tick, Urgency::Urgent));
+        assert!(sent(&proposer, clock.now()).is_none());
+        proposer.tell(Command::Tick, Urgency::Urgent);
+        assert!(sent(&proposer, clock.now()).is_some());
     }
 
     #[test]

@@ -203,8 +203,9 @@ impl ShardState {
             Order::Lend(scope, tokens) => return *self.tokens.entry(scope.clone()).or_default() += tokens,
             Order::Forget(call) => return drop(self.forget(*call)),
             Order::Recall(scope) => {
-                if !planted("returned-tokens-kept") {
-                    self.tokens.remove(scope);
+                let tokens = self.tokens.remove(scope);
+                if planted("returned-tokens-kept") {
+                    self.tokens.extend(tokens.map(|tokens| (scope.clone(), tokens)));
                 }
                 Some(ShardEvent::Returned(scope.clone()))
             }

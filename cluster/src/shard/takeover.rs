@@ -74,7 +74,10 @@ impl Takeover {
 
     /// Proposes the move of a call to the main group, unless that is done. The call's commands must follow it.
     pub(super) fn fetch(&mut self, main: &MainGroup, call: CallId) {
-        if self.unfetched.remove(&call) && !planted("frozen-call-unfetched") {
+        if planted("frozen-call-unfetched") {
+            self.unfetched.remove(&call);
+        }
+        if self.unfetched.remove(&call) {
             main.tell(ShardCommand::FetchFrozen(self.records.get(&call).into_iter().cloned().collect()));
         }
     }

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 
@@ -64,6 +64,16 @@ pub trait Datagrams: Send + Sync + 'static {
     /// # Errors
     /// The socket has failed permanently. Transient errors (ICMP) are only counted.
     fn poll_recv(&self, cx: &mut Context<'_>, batch: &mut Batch) -> Poll<io::Result<()>>;
+    /// The same without waiting. Until the next `poll_recv`, an arriving datagram need not wake any thread.
+    ///
+    /// # Errors
+    /// As `poll_recv`.
+    fn try_recv(&self, batch: &mut Batch) -> io::Result<()> {
+        match self.poll_recv(&mut Context::from_waker(Waker::noop()), batch) {
+            Poll::Ready(result) => result,
+            Poll::Pending => Ok(()),
+        }
+    }
     /// Sends datagrams in order and returns how many were accepted. A full send buffer drops the rest, as a network
     /// would.
     fn send(&self, datagrams: &[Outgoing]) -> usize;

@@ -82,7 +82,7 @@ impl Applied for ApplyListener {
                 }
                 Delta::Shards => parts.keeper.look(),
                 Delta::HandedOver(record) if parts.calls.has(record.id) => {
-                    parts.calls.tell(record.id, Msg::InMainGroup);
+                    parts.calls.tell(record.id, Msg::Wake);
                 }
                 Delta::Adopted { record, .. } | Delta::HandedOver(record) => parts.keeper.adopt(record),
                 Delta::Removed(node) if *node == parts.site.cluster.node() => {

@@ -126,6 +126,8 @@ fn is_name(host: &[u8]) -> bool {
     !host.is_empty() && host.iter().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'))
 }
 
+const RTPMAPS_KEPT: usize = 6;
+
 /// One `m=` line with the attributes of its section; session-level values are filled in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Media<'a> {
@@ -137,6 +139,8 @@ pub struct Media<'a> {
     /// The `m=` line as it stands.
     pub(crate) line: &'a [u8],
     pub(crate) section: &'a [u8],
+    /// The codecs of its first `a=rtpmap` lines, if it is RTP. Further ones are parsed when they are needed.
+    rtpmaps: [Option<Codec<'a>>; RTPMAPS_KEPT],
     pub(crate) connection: Option<Connection>,
     pub(crate) direction: Direction,
     pub(crate) rtcp: Option<(u16, Option<IpAddr>)>,
@@ -181,12 +185,26 @@ impl<'a> Media<'a> {
             formats,
             line: &[],
             section: &[],
+            rtpmaps: [None; RTPMAPS_KEPT],
             connection: None,
             direction: Direction::SendRecv,
             rtcp: None,
             ptime_ms: None,
             has_crypto: false,
         })
+    }
+
+    /// Adds the codec of the section's next `a=rtpmap` line.
+    pub(crate) fn add_rtpmap(&mut self, codec: Option<Codec<'a>>) {
+        if let Some(free) = self.rtpmaps.iter_mut().find(|it| it.is_none()) {
+            *free = codec;
+        }
+    }
+
+    /// The codecs of all its `a=rtpmap` lines.
+    fn mapped(&self) -> impl Iterator<Item = Codec<'a>> {
+        let section = if matches!(self.rtpmaps, [.., Some(_)]) { self.section } else { &[] };
+        self.rtpmaps.iter().map_while(|it| *it).chain(rtpmaps(section).skip(RTPMAPS_KEPT))
     }
 
     /// The media type.
@@ -298,8 +316,7 @@ impl<'a> Media<'a> {
     /// The codecs in the author's order of preference. A dynamic payload type without `a=rtpmap` has the
     /// empty name.
     pub fn codecs(&self) -> impl Iterator<Item = Codec<'a>> + use<'a> {
-        let section = if self.transport.is_rtp() { self.section } else { &[] };
-        let mapped: SmallVec<[Codec<'a>; 8]> = mapped(section).collect();
+        let mapped: SmallVec<[Codec<'a>; 8]> = self.mapped().collect();
         self.payloads().map(move |payload| {
             let named = mapped.iter().find(|codec| codec.payload == payload).copied();
             named.unwrap_or_else(|| Codec::unnamed(payload))
@@ -308,9 +325,8 @@ impl<'a> Media<'a> {
 
     /// The payload type of digits as events (RFC 4733): at the rate of telephones, where it has several.
     pub fn events(&self) -> Option<u8> {
-        let section = if self.transport.is_rtp() { self.section } else { &[] };
         let all = || {
-            let events = mapped(section).filter(Codec::is_telephone_event);
+            let events = self.mapped().filter(Codec::is_telephone_event);
             events.filter(|codec| self.payloads().any(|payload| payload == codec.payload))
         };
         let first = all().next()?;
@@ -319,9 +335,11 @@ impl<'a> Media<'a> {
 
     /// The first codec that carries speech or pictures: the one in use, if this is an answer.
     pub fn codec(&self) -> Option<Codec<'a>> {
-        // Most often it is the first, and the first to be mapped: no list is made.
-        let section = if self.transport.is_rtp() { self.section } else { &[] };
-        let named = |payload| mapped(section).find(|codec| codec.payload == payload);
+        self.first_primary(|payload| self.mapped().find(|codec| codec.payload == payload))
+    }
+
+    /// The same, where `named` finds the `a=rtpmap` of a payload type.
+    pub(crate) fn first_primary(&self, named: impl Fn(u8) -> Option<Codec<'a>>) -> Option<Codec<'a>> {
         let mut codecs =
             self.payloads().map(|payload| named(payload).unwrap_or_else(|| Codec::unnamed(payload)));
         codecs.find(Codec::is_primary)
@@ -329,7 +347,7 @@ impl<'a> Media<'a> {
 }
 
 /// The codecs of a stream's `a=rtpmap` lines.
-fn mapped(section: &[u8]) -> impl Iterator<Item = Codec<'_>> {
+pub(crate) fn rtpmaps(section: &[u8]) -> impl Iterator<Item = Codec<'_>> {
     Lines::of(section).map_while(Result::ok).filter_map(|line| match line.attribute()? {
         (b"rtpmap", Some(value)) => read_rtpmap(value),
         _ => None,

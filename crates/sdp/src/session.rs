@@ -6,7 +6,7 @@ use thiserror::Error;
 
 use crate::direction::Direction;
 use crate::line::{BODY_MAX, Line, Lines, number, words};
-use crate::media::{Connection, Media, MediaKind, Streams, offset, read_rtpmap};
+use crate::media::{Connection, Media, MediaKind, Streams, offset, read_rtpmap, rtpmaps};
 
 /// The maximum number of `m=` lines in a body.
 pub const MEDIA_MAX: usize = 32;
@@ -195,14 +195,18 @@ impl<'a> Session<'a> {
 /// CDRs, so a body that cannot be read is no error.
 pub fn first_codec(body: &[u8]) -> Option<String> {
     let mut lines = Lines::of(body).map_while(Result::ok).filter(|line| line.kind == b'm');
-    let (line, mut media) =
+    let (line, media) =
         lines.find_map(|line| Some((line, Media::read(line.value)?)).filter(|it| it.1.is_active()))?;
     let start = offset(body, line.raw)? + line.raw.len();
     let end = lines.next().and_then(|next| offset(body, next.raw)).unwrap_or(body.len());
-    media.section = body.get(start..end)?;
+    let section = body.get(start..end)?;
     match media.kind {
         MediaKind::Image => Some("T38".to_owned()),
-        _ => media.codec().map(|codec| codec.name.to_owned()).filter(|name| !name.is_empty()),
+        _ => {
+            // Most often the first line has it.
+            let codec = media.first_primary(|payload| rtpmaps(section).find(|it| it.payload == payload))?;
+            Some(codec.name.to_owned()).filter(|name| !name.is_empty())
+        }
     }
 }
 
@@ -361,8 +365,11 @@ impl<'a> Reader<'a> {
         let (name, value) = line.attribute()?;
         let media = self.media.last_mut();
         match (name, value, media) {
-            (b"rtpmap", value, Some(media)) if media.is_active() && media.transport.is_rtp() => {
-                read_rtpmap(value?)?;
+            (b"rtpmap", value, Some(media)) if media.transport.is_rtp() => {
+                match value.and_then(read_rtpmap) {
+                    None if media.is_active() => return None,
+                    codec => media.add_rtpmap(codec),
+                }
             }
             (b"rtcp", value, Some(media)) if media.is_active() => media.rtcp = Some(read_rtcp(value?)?),
             // A strange ptime is advice that we do without.

@@ -55,3 +55,23 @@ fn fr37_no_damage_breaks_a_promise() {
         probe::session(&body);
     }
 }
+
+#[test]
+fn every_rtpmap_counts_however_many_there_are() {
+    for count in 1..=9 {
+        let payloads: Vec<u8> = (96..96 + count).collect();
+        let mut body =
+            "v=0\r\no=- 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\nm=audio 4000 RTP/AVP"
+                .to_owned();
+        body.extend(payloads.iter().map(|it| format!(" {it}")));
+        body += " 120\r\n";
+        body.extend(payloads.iter().map(|it| format!("a=rtpmap:{it} c{it}/8000\r\n")));
+        body += "a=rtpmap:120 telephone-event/8000\r\n";
+        let session = sdp::Session::parse(body.as_bytes()).unwrap();
+        let audio = session.audio().unwrap();
+        let mut names: Vec<String> = payloads.iter().map(|it| format!("c{it}")).collect();
+        names.push("telephone-event".to_owned());
+        assert_eq!(audio.codecs().map(|it| it.name).collect::<Vec<_>>(), names);
+        assert_eq!(audio.events(), Some(120));
+    }
+}

@@ -10,8 +10,8 @@ use crate::{Message, Method, Name, ParseError};
 impl<'a> Message<'a> {
     /// The Via that the last hop added (RFC 3261 §20.42).
     pub fn top_via(&self) -> Result<Via<'a>, ParseError> {
-        let value = self.values(Name::Via).next().ok_or(ParseError::Missing(Name::Via))?;
-        Via::parse(value).ok_or(ParseError::Malformed(Name::Via))
+        let (memo, bytes) = self.memo();
+        memo.via(bytes, || self.vias().next().unwrap_or(Err(ParseError::Missing(Name::Via))))
     }
 
     /// All Vias, the last hop's first.
@@ -87,7 +87,8 @@ impl<'a> Message<'a> {
 
     /// A header whose single value is an address.
     pub fn address(&self, name: Name) -> Result<Option<NameAddr<'a>>, ParseError> {
-        self.read(name, NameAddr::parse)
+        let (memo, bytes) = self.memo();
+        memo.address(name, bytes, || self.read(name, NameAddr::parse))
     }
 
     /// Max-Forwards, 0 to 255 (§20.22).

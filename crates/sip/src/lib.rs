@@ -31,6 +31,7 @@ mod framer;
 mod getters;
 mod grammar;
 pub mod limits;
+mod memo;
 mod message;
 mod method;
 mod name;

@@ -6,6 +6,7 @@
 use bytes::Bytes;
 
 use crate::grammar::{cut, rest, split_value, trim, trim_end};
+use crate::memo::Memo;
 use crate::scan::{Entry, Framing, Index, salvage, scan};
 use crate::{Method, Name, ParseError};
 
@@ -79,6 +80,12 @@ impl<'a> Message<'a> {
             Held::Own(index) => index,
             Held::Lent(index) => index,
         }
+    }
+
+    /// What has been parsed of this message, and the bytes that its offsets refer to.
+    #[inline]
+    pub(crate) fn memo(&self) -> (&Memo, &'a [u8]) {
+        (&self.index().memo, self.bytes)
     }
 
     #[inline]

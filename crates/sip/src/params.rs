@@ -28,6 +28,11 @@ impl<'a> Params<'a> {
         Params::parse_each(bytes, |_| Some(()))
     }
 
+    /// Bytes that [`Params::parse`] has accepted before.
+    pub(crate) const fn checked(bytes: &'a [u8]) -> Params<'a> {
+        Params { bytes }
+    }
+
     /// As [`Params::parse`], showing each parameter on the way; what `each` refuses is malformed.
     #[inline]
     pub(crate) fn parse_each(

@@ -332,15 +332,13 @@ fn check_response(message: &Message<'_>) -> Result<(), Cause> {
 
 /// Checks that each mandatory header is present once and well-formed (§8.1.1).
 fn check_common<'a>(message: &Message<'a>) -> Result<Via<'a>, Cause> {
-    let mut top = None;
-    for (count, via) in message.vias().enumerate() {
-        let via = via?;
+    let top = message.top_via()?;
+    for (count, value) in message.values(Name::Via).enumerate().skip(1) {
+        Via::parse(value).ok_or(ParseError::Malformed(Name::Via))?;
         if count == VALUES_MAX {
             return Err(ParseError::TooManyValues(Name::Via).into());
         }
-        top.get_or_insert(via);
     }
-    let top = top.ok_or(ParseError::Missing(Name::Via))?;
     for name in [Name::From, Name::To, Name::CallId, Name::CSeq] {
         once(message, name)?;
     }

@@ -36,5 +36,5 @@ pub use memory::SharedMemory;
 pub use packet::{FrameFilter, packet_socket};
 pub use recv::{RecvBatch, recv_batch};
 pub use send::{Sender, send_batch};
-pub use socket::{receive_buffer, set_receive_buffer};
+pub use socket::{receive_buffer, set_receive_buffer, watch_readable};
 pub use thread_clock::ThreadClock;

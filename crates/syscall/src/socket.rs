@@ -1,9 +1,24 @@
-//! A socket's receive buffer: socket(7).
+//! A socket's receive buffer (socket(7)), and its registration for readability.
 
 use std::io;
 use std::mem;
+use std::net::UdpSocket;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::ptr;
+use std::sync::Arc;
+
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+/// Registers a socket with the current runtime until the result is dropped. Unlike with tokio's own `UdpSocket`, a sent datagram
+/// causes no event.
+///
+/// # Errors
+/// epoll_ctl(2) fails.
+pub fn watch_readable(socket: Arc<UdpSocket>) -> io::Result<AsyncFd<Arc<UdpSocket>>> {
+    // SAFETY: the socket owns its descriptor, which stays open and the same while this `Arc` exists.
+    Ok(unsafe { AsyncFd::register_with_interest(socket, Interest::READABLE) }?)
+}
 
 /// Asks for a receive buffer of `bytes`; gives the size that the kernel granted.
 ///

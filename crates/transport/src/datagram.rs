@@ -4,8 +4,10 @@ use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use env::{Batch, Datagrams};
+use env::{Batch, Clock, Datagrams, Spawn};
+use machine::Instant;
 
 use crate::Counters;
 
@@ -19,19 +21,95 @@ pub const BATCH_FULL: usize = 64;
 /// The socket is gone for good.
 pub async fn receive(
     socket: Arc<dyn Datagrams>,
+    (clock, spawn): (Arc<dyn Clock>, Arc<dyn Spawn>),
     counters: Arc<Counters>,
     take: impl Fn(SocketAddr, &[u8]) + Send,
     mut done: impl FnMut(usize) + Send,
 ) -> io::Result<()> {
-    let mut batch = Batch::default();
+    let (mut batch, mut pacing, mut next) = (Batch::default(), Pacing::default(), Read::OnArrival);
     loop {
         batch.clear();
-        poll_fn(|cx| socket.poll_recv(cx, &mut batch)).await?;
+        match next {
+            Read::OnArrival => poll_fn(|cx| socket.poll_recv(cx, &mut batch)).await?,
+            Read::Now | Read::At(_) => socket.try_recv(&mut batch)?,
+        }
+        next = pacing.after(clock.now(), batch.len());
         Counters::add(&counters.datagrams_in, batch.len());
         for (from, bytes) in batch.iter() {
             take(from, bytes);
         }
         done(batch.len());
-        tokio::task::yield_now().await;
+        match next {
+            Read::At(at) => spawn.sleep_until(at).await,
+            Read::OnArrival | Read::Now => tokio::task::yield_now().await,
+        }
+    }
+}
+
+/// When to read next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Read {
+    OnArrival,
+    Now,
+    At(Instant),
+}
+
+/// Decides that. Waking a thread costs more than handling a SIP message, so a busy socket is read at intervals.
+#[derive(Default)]
+struct Pacing {
+    window_ends: Instant,
+    /// The datagrams of the current window, and of the one before it.
+    count: usize,
+    count_before: usize,
+}
+
+impl Pacing {
+    /// `count` datagrams were read now.
+    fn after(&mut self, now: Instant, count: usize) -> Read {
+        if now >= self.window_ends {
+            self.count_before = if now < self.window_ends + WINDOW { self.count } else { 0 };
+            (self.window_ends, self.count) = (now + WINDOW, 0);
+        }
+        self.count += count;
+        if self.count_before < BUSY {
+            Read::OnArrival
+        } else if count >= BATCH_FULL {
+            Read::Now
+        } else {
+            Read::At(now.next_tick(INTERVAL))
+        }
+    }
+}
+
+const WINDOW: Duration = Duration::from_millis(100);
+/// From this many datagrams in a window on, a socket is busy: about 330 calls a second.
+const BUSY: usize = 200;
+/// Half the interval at which a busy node commits.
+const INTERVAL: Duration = Duration::from_millis(3);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ms: u64) -> Instant {
+        Instant::ZERO + Duration::from_millis(ms)
+    }
+
+    #[test]
+    fn a_socket_is_read_at_intervals_only_while_it_has_2_000_datagrams_a_second() {
+        let mut pacing = Pacing::default();
+        assert_eq!(pacing.after(at(0), 199), Read::OnArrival);
+        assert_eq!(pacing.after(at(100), 200), Read::OnArrival);
+        assert_eq!(pacing.after(at(200), 1), Read::At(at(201)));
+        assert_eq!(pacing.after(at(201), 64), Read::Now);
+        assert_eq!(pacing.after(at(201), 0), Read::At(at(204)));
+        assert_eq!(pacing.after(at(300), 0), Read::OnArrival);
+    }
+
+    #[test]
+    fn a_burst_that_silence_follows_delays_nothing() {
+        let mut pacing = Pacing::default();
+        pacing.after(at(0), 1_000);
+        assert_eq!(pacing.after(at(200), 1), Read::OnArrival);
     }
 }

@@ -1,9 +1,9 @@
 //! Stages that only read: format, clippy, documentation, dependency policy, scripts.
 
-use crate::scripts;
 use crate::shell::{Failure, PROFILE, Run};
 use crate::stages::Stages;
 use crate::tools::DENY;
+use crate::{nextest, scripts};
 
 /// `cargo xtask lint`.
 pub fn run() -> Result<(), Failure> {
@@ -25,6 +25,9 @@ pub fn format() -> Result<(), Failure> {
 
 /// Clippy finds nothing, tests and benches included.
 pub fn clippy() -> Result<(), Failure> {
+    if nextest::lints_in_build() {
+        return nextest::build();
+    }
     Run::cargo("clippy")
         .args(["--profile", PROFILE, "--workspace", "--all-targets", "--", "-D", "warnings"])
         .run()

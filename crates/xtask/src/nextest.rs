@@ -8,7 +8,7 @@ use crate::junit;
 use crate::shell::{self, Failure, PROFILE, Run};
 use crate::tools::NEXTEST;
 
-/// The targets that tests need. Benches are not built: stage `clippy` reads them.
+/// The targets that tests need. Benches are built only to be linted.
 const TARGETS: [&str; 4] = ["--lib", "--bins", "--tests", "--examples"];
 
 /// The exit code of nextest when tests ran and one failed.
@@ -22,8 +22,8 @@ pub fn build() -> Result<(), Failure> {
     if *built {
         return Ok(());
     }
-    workspace("build").args(TARGETS).run()?;
-    let list = nextest("list")?
+    workspace("build").args(TARGETS).args(lints_in_build().then_some("--benches")).run()?;
+    let list = with_clippy(nextest("list")?)
         .args(["--cargo-profile", PROFILE, "--workspace", "--cargo-quiet"])
         .args(TARGETS)
         .args(["--list-type", "binaries-only", "--message-format", "json"]);
@@ -39,7 +39,23 @@ pub fn build() -> Result<(), Failure> {
 /// crates again.
 pub fn workspace(subcommand: &str) -> Run {
     let compiler = shell::root().join("crates/xtask/rustc");
-    Run::cargo(subcommand).args(["--profile", PROFILE, "--workspace"]).env("RUSTC_WRAPPER", compiler)
+    with_clippy(
+        Run::cargo(subcommand).args(["--profile", PROFILE, "--workspace"]).env("RUSTC_WRAPPER", compiler),
+    )
+}
+
+/// Whether the build runs Clippy on each crate.
+pub fn lints_in_build() -> bool {
+    std::env::var_os("BANYAN_LINT_IN_BUILD").is_some()
+}
+
+/// Every cargo that uses the build needs the same wrapper, or it builds the workspace again.
+fn with_clippy(run: Run) -> Run {
+    if lints_in_build() {
+        run.env("RUSTC_WORKSPACE_WRAPPER", shell::root().join("crates/xtask/clippy-rustc"))
+    } else {
+        run
+    }
 }
 
 /// A selection of tests.

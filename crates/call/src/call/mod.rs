@@ -293,6 +293,11 @@ impl Call {
         self.cx.is_answered() && self.invitation.is_none() && is_plain && self.dialogs.is_idle()
     }
 
+    /// Whether the call is answered and waits for no commit.
+    pub fn is_settled(&self) -> bool {
+        self.cx.is_answered() && self.cx.waiting().next().is_none()
+    }
+
     fn applied(&mut self, outcome: Outcome) {
         let Some(waiting) = self.cx.applied() else { return };
         if outcome == Outcome::Stale && !self.cx.is_over() {

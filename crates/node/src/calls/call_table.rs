@@ -9,14 +9,15 @@ use ractor::{ActorId, ActorRef};
 use trunk::Name;
 
 use crate::calls::actor::call::Msg;
+use crate::calls::actor::carrier::Carrier;
 use crate::calls::actor::media::{MediaHandle, Session};
 use crate::calls::emergency::Committer;
 use crate::site::home::Home;
 
 /// One live call.
 pub(crate) struct Live {
-    /// The actor that carries it.
-    pub(crate) actor: ActorRef<Msg>,
+    /// Its actor, or its state while it has none.
+    pub(crate) carrier: Carrier,
     /// Its media session, if media is anchored.
     pub(crate) media: Option<(Session, MediaHandle)>,
     /// The key that finds it for a retransmitted INVITE and for CANCEL.
@@ -78,9 +79,9 @@ impl CallTable {
         Some(live)
     }
 
-    /// The actor that carries a call.
+    /// The actor that carries a call, unless the call is passivated.
     pub(crate) fn actor(&self, id: CallId) -> Option<ActorRef<Msg>> {
-        self.by_id.get(&id).map(|live| live.actor.clone())
+        self.by_id.get(&id)?.carrier.actor().cloned()
     }
 
     /// The call.
@@ -95,7 +96,10 @@ impl CallTable {
 
     /// The call of this actor. A linear search, used only after a failure.
     pub(crate) fn by_actor(&self, actor: ActorId) -> Option<CallId> {
-        self.by_id.iter().find(|(_, live)| live.actor.get_id() == actor).map(|(id, _)| *id)
+        self.by_id
+            .iter()
+            .find(|(_, live)| live.carrier.actor().is_some_and(|it| it.get_id() == actor))
+            .map(|(id, _)| *id)
     }
 
     /// All calls.

@@ -20,11 +20,12 @@ use call::{
 };
 use env::Spawn;
 use machine::museum::planted;
-use ractor::{ActorId, ActorProcessingErr, ActorRef, ActorRuntime};
+use ractor::{ActorId, ActorProcessingErr, ActorRef};
 use trunk::Name;
 
-use crate::calls::actor::call::{Arguments, Begin, CallActor, Msg};
-use crate::calls::actor::media::{self, MediaSessions};
+use crate::calls::actor::call::{Begin, Msg, State};
+use crate::calls::actor::carrier::Carrier;
+use crate::calls::actor::media::{self, MediaHandle, MediaSessions};
 use crate::calls::actor::supervisor::Supervisors;
 use crate::calls::call_directory::CallDirectory;
 use crate::calls::call_table::{CallTable, Live};
@@ -152,7 +153,7 @@ impl Calls {
     }
 
     /// Sends a message to a call from any thread, even if its actor has not started yet.
-    pub(crate) fn pass(&self, id: CallId, msg: Msg) -> bool {
+    pub(crate) fn pass(self: &Arc<Calls>, id: CallId, msg: Msg) -> bool {
         let Some(inbox) = &self.inbox else {
             return self.tell(id, msg);
         };
@@ -170,7 +171,7 @@ impl Calls {
         self.inbox.as_ref().map(|inbox| inbox.lag()).unwrap_or_default()
     }
 
-    /// The actor that carries a call.
+    /// The actor that carries a call, unless the call is passivated.
     pub(crate) fn actor(&self, id: CallId) -> Option<ActorRef<Msg>> {
         lock(&self.table).actor(id)
     }
@@ -180,34 +181,27 @@ impl Calls {
         lock(&self.table).get(id).is_some_and(|live| live.committer.is_node())
     }
 
-    /// Sends a message to a call's actor, if there is one.
-    pub(crate) fn tell(&self, id: CallId, msg: Msg) -> bool {
-        self.actor(id).is_some_and(|actor| actor.send_message(msg).is_ok())
-    }
-
     // The life cycle of a call.
 
     /// Gives a call an actor under the thread's supervisor. While the node stops there is none, and the call is forgotten.
     pub(crate) fn begin(self: &Arc<Calls>, call: NewCall) {
         let NewCall { id, key, party, home, context, begin } = call;
         let committer = self.common.emergencies.committer(id);
-        let arguments = Arguments { id, home: home.clone(), committer: committer.clone(), context, begin };
-        let spawned = self.supervisors.current().and_then(|supervisor| {
-            ActorRuntime::spawn_linked_instant(None, CallActor::new(self.clone()), arguments, supervisor).ok()
-        });
-        let Some((actor, _)) = spawned else {
+        let carrier =
+            self.spawn_actor(State::new(&self.site, id, home.clone(), committer.clone(), (context, begin)));
+        if carrier.actor().is_none() {
             self.forget(id, Vec::new());
             return lock(&self.common.directory).remove(id, &key);
-        };
+        }
         let mut table = lock(&self.table);
         match table.get_mut(id) {
             // A successor of an actor that failed.
-            Some(live) => (live.actor, live.home, live.committer) = (actor, home, committer),
+            Some(live) => (live.carrier, live.home, live.committer) = (carrier, home, committer),
             None => {
                 let (media, is_over, restored, ports, borrowed) = Default::default();
                 table.insert(
                     id,
-                    Live { actor, media, key, is_over, committer, home, party, restored, ports, borrowed },
+                    Live { carrier, media, key, is_over, committer, home, party, restored, ports, borrowed },
                 );
                 add(&self.site.metrics.calls);
             }
@@ -215,7 +209,7 @@ impl Calls {
     }
 
     /// Proposes a command of a call; its outcome comes to the call's actor.
-    pub(crate) fn propose(&self, by: &Committer, id: CallId, home: &Home, command: CallCommand) {
+    pub(crate) fn propose(self: &Arc<Calls>, by: &Committer, id: CallId, home: &Home, command: CallCommand) {
         let known = if by.is_node() { self.common.emergencies.note(id, &command) } else { None };
         match known {
             Some(outcome) => drop(self.tell(id, Msg::input(Input::Applied(outcome)))),
@@ -245,8 +239,11 @@ impl Calls {
     pub(crate) fn forget(&self, id: CallId, remains: Vec<Remains>) {
         let Some(live) = lock(&self.table).remove(id) else { return };
         sub(&self.site.metrics.calls);
+        if let Carrier::Passivated(state) = &live.carrier {
+            self.wheel.set(id, state.deadline(), None);
+        }
         if let Some((_, media)) = live.media {
-            let remove = media::Msg::Remove(live.actor.clone());
+            let remove = media::Msg::Remove(None);
             if live.home.lingers() {
                 let site = self.site.clone();
                 self.thread.spawn(
@@ -314,10 +311,9 @@ impl Calls {
     }
 
     /// Starts new actors for the media sessions that had this actor or supervisor. Returns the call of one of them.
-    fn restart_media(self: &Arc<Calls>, failed: ActorId) -> Option<CallId> {
-        let supervisor = self.supervisors.current()?;
+    fn restart_media(&self, failed: ActorId) -> Option<CallId> {
         let sessions = self.common.sessions.under(failed);
-        sessions.iter().for_each(|media| media.spawn(self, supervisor.clone()));
+        sessions.iter().for_each(MediaHandle::restart);
         sessions.first().map(|media| media.session().call)
     }
 
@@ -327,7 +323,9 @@ impl Calls {
         let (failed, again) = {
             let mut table = lock(&self.table);
             let Some(live) = table.get_mut(id) else { return };
-            (live.actor.get_id(), std::mem::replace(&mut live.restored, true))
+            // A passivated call has no actor that could have failed.
+            let Some(actor) = live.carrier.actor() else { return };
+            (actor.get_id(), std::mem::replace(&mut live.restored, true))
         };
         let calls = self.clone();
         let task = async move {
@@ -345,6 +343,10 @@ impl Calls {
     /// The outcome of a call's command is unknown: rebuilds the call from its record as in a takeover, or drops it if
     /// it has none.
     pub(crate) fn recall(self: &Arc<Calls>, id: CallId) {
+        if self.actor(id).is_none() {
+            // A passivated call gets an actor to replace.
+            self.tell(id, Msg::Wake);
+        }
         let Some(actor) = self.actor(id) else { return };
         let calls = self.clone();
         let task = async move {
@@ -367,11 +369,9 @@ impl Calls {
         let Some(record) = self.site.cluster.record(id) else { return false };
         let Some(home) = self.common.homes.get(record.home) else { return false };
         // An emergency call of a lost floating home is recorded at another home, and needs ports there.
-        let moved = lock(&self.table).get(id).filter(|it| it.home.id != home.id).map(|it| it.actor.clone());
-        if let Some(actor) = moved
-            && let Some(media) = self.release_media(id)
-        {
-            media.send(media::Msg::Remove(actor));
+        let has_moved = lock(&self.table).get(id).is_some_and(|it| it.home.id != home.id);
+        if has_moved && let Some(media) = self.release_media(id) {
+            media.send(media::Msg::Remove(None));
         }
         tracing::info!(call = %id, "call restored from its record");
         add(&self.site.metrics.restored);
@@ -380,7 +380,7 @@ impl Calls {
     }
 
     /// Ends a call that can't be restored, which frees its slots and writes its CDR.
-    fn release(&self, id: CallId) {
+    fn release(self: &Arc<Calls>, id: CallId) {
         tracing::error!(call = %id, "call released");
         let home = self.site.cluster.record(id).and_then(|record| self.common.homes.get(record.home));
         if let Some(home) = home {

@@ -44,7 +44,7 @@ impl<'a> PortsOf<'a> {
             return false;
         }
         self.calls.hold_ports(self.call, taken);
-        self.calls.spawn_media(session);
+        self.calls.add_media(session);
         true
     }
 }
@@ -188,7 +188,7 @@ impl Calls {
             return Some(known);
         }
         let session = self.common.sessions.name(id);
-        Some((session, self.spawn_media(session)?))
+        Some((session, self.add_media(session)))
     }
 
     /// The media session of a call, if it has one.
@@ -196,16 +196,14 @@ impl Calls {
         lock(&self.table).get(id)?.media.as_ref().map(|(session, _)| *session)
     }
 
-    /// Registers a media session and starts its actor.
-    fn spawn_media(self: &Arc<Calls>, session: Session) -> Option<MediaHandle> {
-        let supervisor = self.supervisors.current()?;
-        let handle = self.common.sessions.insert(session);
-        handle.spawn(self, supervisor);
+    /// Registers a media session.
+    fn add_media(self: &Arc<Calls>, session: Session) -> MediaHandle {
+        let handle = self.common.sessions.insert(session, self);
         if let Some(live) = lock(&self.table).get_mut(session.call) {
             live.media = Some((session, handle.clone()));
         }
         add(&self.site.metrics.media);
-        Some(handle)
+        handle
     }
 
     /// Releases a call's ports into quarantine. Returns its media session, which must still remove its streams.

@@ -56,6 +56,8 @@ pub struct NodeConfig {
     pub media_rest: Duration,
     /// Whether each thread gets the same share of the calls; otherwise a thread gets some once those before it are busy.
     pub even_threads: bool,
+    /// The actor of an answered call stops after one to two times this without a message.
+    pub passivate_after: Duration,
     /// SIP's timers.
     pub times: Times,
     /// The pacing of commits.
@@ -131,6 +133,7 @@ impl NodeConfig {
             tenant_networks: Vec::new(),
             media_rest: Duration::from_secs(2),
             even_threads: false,
+            passivate_after: Duration::from_millis(300),
             times: Times::default(),
             pace: Pace::default(),
             streams: StreamLimits::default(),

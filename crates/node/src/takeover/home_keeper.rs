@@ -518,7 +518,8 @@ impl HomeKeeper {
                     junk_before = junk;
                     overload.batch(count >= transport::BATCH_FULL && !mostly_junk);
                 };
-                if let Err(error) = transport::receive(socket, counters, take, done).await {
+                let timers = (site.world.clock.clone(), site.world.spawn.clone());
+                if let Err(error) = transport::receive(socket, timers, counters, take, done).await {
                     tracing::error!(%local, %error, "a socket failed; the node is not ready any more");
                     site.readiness.stop();
                 }

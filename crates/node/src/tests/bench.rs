@@ -45,6 +45,15 @@ impl Bench {
 
     /// A node without resources, that reads these files and pages.
     pub(crate) async fn beside(documents: Option<Arc<dyn Documents>>) -> Bench {
+        // Tests compare the actors of calls before and after a failure.
+        Bench::passivating(documents, std::time::Duration::from_secs(3_600)).await
+    }
+
+    /// The same, where the actors of answered calls stop after this time.
+    pub(crate) async fn passivating(
+        documents: Option<Arc<dyn Documents>>,
+        passivate_after: std::time::Duration,
+    ) -> Bench {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let clock = Arc::new(SystemClock::start());
         let disk = FileDisk::open(directory.path()).expect("the directory is ours");
@@ -58,7 +67,11 @@ impl Bench {
         };
         let at = |ip: [u8; 4]| SocketAddr::new(IpAddr::from(ip), 0);
         let listen = [Transport::Udp, Transport::Tcp, Transport::Udp].map(|over| (over, at([127, 0, 0, 1])));
-        let config = NodeConfig { even_threads: true, ..NodeConfig::new(NodeId(1), "test", listen.to_vec()) };
+        let config = NodeConfig {
+            even_threads: true,
+            passivate_after,
+            ..NodeConfig::new(NodeId(1), "test", listen.to_vec())
+        };
         let node = Node::start(world, config).await.expect("a node on free ports");
         let (caller, callee) = (Peer::bind(at([127, 0, 0, 2])).await, Peer::bind(at([127, 0, 0, 3])).await);
         let addresses = node.addresses();

@@ -3,6 +3,7 @@
 mod bench;
 mod digest;
 mod failure;
+mod passivation;
 mod providers;
 mod settings;
 mod size;

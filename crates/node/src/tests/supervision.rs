@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
 use call::CallId;
-use ractor::ActorId;
 use trunk::Name;
 
 use super::bench::header;
@@ -62,10 +61,6 @@ async fn crash(bench: &Bench, party: &PartyId) {
 fn media(bench: &Bench, call: CallId) -> MediaHandle {
     let calls = bench.node.parts.calls.of(call).expect("live");
     lock(&calls.table).get(call).and_then(|live| live.media.clone()).expect("anchored").1
-}
-
-fn media_actor(media: &MediaHandle) -> Option<ActorId> {
-    media.actor().map(|(actor, _)| actor)
 }
 
 #[tokio::test]
@@ -173,16 +168,17 @@ async fn a_media_session_whose_actor_panics_keeps_its_streams_and_its_commands()
     bench.apply_with_media("anchored", "").await;
     let (failing, other) = (bench.answered("failing").await, bench.answered("other").await);
     let (session, parts) = (media(&bench, failing.call), &bench.node.parts);
-    let neighbours =
-        || (bench.actor(failing.call), bench.actor(other.call), media_actor(&media(&bench, other.call)));
-    let (before, first) = (neighbours(), media_actor(&session));
+    let neighbours = || (bench.actor(failing.call), bench.actor(other.call));
+    let before = neighbours();
     let is_relayed = || parts.site.world.relay.figures(session.session().stream(0)).is_some();
 
     // The second command waits behind the first when the actor dies, and the successor executes it.
-    session.send(Msg::Panic);
-    session.send(Msg::Panic);
+    let (thread, failing_session) = (parts.calls.of(failing.call).expect("live"), session.clone());
+    thread.on_its_thread(move |_| {
+        [Msg::Panic, Msg::Panic].into_iter().for_each(|msg| failing_session.send(msg))
+    });
     bench.until("two actors have failed", || parts.site.metrics.failed.load(Ordering::Relaxed) == 2).await;
-    assert_ne!(media_actor(&session), first);
+    bench.until("the third finds no command, and stops", || session.actor().is_none()).await;
     assert!(is_relayed());
     assert_eq!(neighbours(), before);
 
@@ -198,13 +194,11 @@ async fn a_lost_supervisor_is_replaced_with_its_calls_and_media_sessions() {
     bench.apply_with_media("anchored", "").await;
     // The bench gives them different threads.
     let (failing, other) = (bench.answered("failing").await, bench.answered("other").await);
-    let actors = |call| (bench.actor(call), media_actor(&media(&bench, call)));
-    let ((call_before, media_before), neighbour) = (actors(failing.call), actors(other.call));
+    let (before, neighbour) = (bench.actor(failing.call), bench.actor(other.call));
 
     bench.node.parts.calls.of(failing.call).and_then(|it| it.supervisors.current()).expect("running").kill();
-    let is_replaced = || bench.actor(failing.call) != call_before && actors(failing.call).1 != media_before;
-    bench.until("both actors are replaced", is_replaced).await;
-    assert_eq!(actors(other.call), neighbour);
+    bench.until("the actor is replaced", || bench.actor(failing.call) != before).await;
+    assert_eq!(bench.actor(other.call), neighbour);
     bench.hang_up(&failing).await;
     bench.hang_up(&other).await;
     bench.until("no media session is left", || bench.node.parts.calls.common.sessions.is_empty()).await;

@@ -2,18 +2,21 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::AsFd;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use env::{Batch, BoxFuture, Datagrams, Listener, Network, Outgoing, Stream};
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use syscall::RecvBatch;
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::io::unix::AsyncFd;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::lock;
 
 /// Sockets of the operating system. Used inside a tokio runtime.
 #[derive(Clone, Debug, Default)]
@@ -78,10 +81,9 @@ impl Network for SystemNetwork {
         let socket = self.socket(at, Type::DGRAM, Protocol::UDP)?;
         socket.bind(&at.into())?;
         syscall::set_receive_buffer(socket.as_fd(), RECEIVE_BUFFER)?;
-        let socket = UdpSocket::from_std(socket.into())?;
-        let local = socket.local_addr()?;
-        let batch = Mutex::new(RecvBatch::new(BATCH, DATAGRAM_MAX));
-        Ok(Arc::new(Udp { local, socket, batch }))
+        let socket = Arc::new(UdpSocket::from(socket));
+        let reader = Mutex::new(Reader { batch: RecvBatch::new(BATCH, DATAGRAM_MAX), registration: None });
+        Ok(Arc::new(Udp { local: socket.local_addr()?, socket, reader }))
     }
 
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>> {
@@ -109,8 +111,30 @@ impl Network for SystemNetwork {
 
 struct Udp {
     local: SocketAddr,
-    socket: UdpSocket,
-    batch: Mutex<RecvBatch>,
+    socket: Arc<UdpSocket>,
+    reader: Mutex<Reader>,
+}
+
+struct Reader {
+    batch: RecvBatch,
+    /// The socket's entry in epoll. Without it, a datagram wakes no thread.
+    registration: Option<AsyncFd<Arc<UdpSocket>>>,
+}
+
+impl Udp {
+    /// Appends the datagrams that are waiting. Returns whether more may be.
+    fn read(&self, batch: &mut RecvBatch, into: &mut Batch) -> io::Result<bool> {
+        match syscall::recv_batch(self.socket.as_fd(), batch) {
+            Ok(count) => {
+                batch.iter().for_each(|(from, bytes)| into.push(from, bytes));
+                Ok(count == BATCH)
+            }
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
+            // ICMP errors of earlier sends: nothing to do with what waits to be received.
+            Err(error) if is_passing(&error) => Ok(true),
+            Err(error) => Err(error),
+        }
+    }
 }
 
 impl Datagrams for Udp {
@@ -119,31 +143,27 @@ impl Datagrams for Udp {
     }
 
     fn poll_recv(&self, cx: &mut Context<'_>, into: &mut Batch) -> Poll<io::Result<()>> {
-        let mut batch = self.batch.lock().unwrap_or_else(PoisonError::into_inner);
-        loop {
-            ready!(self.socket.poll_recv_ready(cx))?;
-            let mut received = None;
-            let result = self.socket.try_io(Interest::READABLE, || {
-                let n = syscall::recv_batch(self.socket.as_fd(), &mut batch)?;
-                received = Some(n);
-                // A short batch has emptied the queue, so the next datagram triggers a new edge. This saves a system
-                // call that would find nothing.
-                if n < BATCH { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
-            });
-            match (received, result) {
-                (Some(_), _) => {
-                    for (from, bytes) in batch.iter() {
-                        into.push(from, bytes);
-                    }
-                    return Poll::Ready(Ok(()));
-                }
-                (None, Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {}
-                // ICMP errors of earlier sends: nothing to do with what waits to be received.
-                (None, Err(error)) if is_passing(&error) => {}
-                (None, Err(error)) => return Poll::Ready(Err(error)),
-                (None, Ok(())) => {}
+        let Reader { batch, registration } = &mut *lock(&self.reader);
+        let registration = match registration {
+            Some(registration) => registration,
+            None => registration.insert(syscall::watch_readable(self.socket.clone())?),
+        };
+        let before = into.len();
+        while into.len() == before {
+            let mut ready = ready!(registration.poll_read_ready(cx))?;
+            // A short batch has emptied the queue, so the next datagram triggers a new edge. This saves a system call that
+            // would find nothing.
+            if !self.read(batch, into)? {
+                ready.clear_ready();
             }
         }
+        Poll::Ready(Ok(()))
+    }
+
+    fn try_recv(&self, into: &mut Batch) -> io::Result<()> {
+        let mut reader = lock(&self.reader);
+        reader.registration = None;
+        self.read(&mut reader.batch, into).map(drop)
     }
 
     fn send(&self, datagrams: &[Outgoing]) -> usize {

@@ -50,10 +50,10 @@ fn ps1_ps2_ps3_ps7_ps8_ps9_ps19_ps21_the_worked_example() {
         assert_eq!(asked.first().uri(), "sip:+80032555939@192.0.2.60:5060");
         asked.response(302).with(&format!("Contact: {contact}")).send();
         let b = pbx.is_called().responds(180);
-        assert!(asked.is_refusal_acknowledged());
         assert_eq!(format!("<{}>", b.first().uri()), contact);
         a.receives(180);
         ladder.wait(seconds(5));
+        assert!(asked.is_refusal_acknowledged());
         b.answers(a);
         ladder.wait(Duration::from_millis(19_500));
         a.hangs_up_on(b);

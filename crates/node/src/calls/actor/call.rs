@@ -20,6 +20,7 @@ use crate::calls::actor::kept::AtKept;
 use crate::calls::actor::media;
 use crate::calls::emergency::Committer;
 use crate::calls::ports::{self, PortsOf};
+use crate::site::Site;
 use crate::site::home::{Home, OpenEnd};
 
 /// The messages of a call actor.
@@ -33,8 +34,10 @@ pub(crate) enum Msg {
     Found(Box<Findings>),
     /// These look-ups are slow: the call is admitted without their results.
     Slow,
-    /// The record of a call that a shard had frozen is in the main group now.
-    InMainGroup,
+    /// No input, but a passivated call gets an actor, and withheld commands are proposed.
+    Wake,
+    /// The actor may stop, if no message has followed this many.
+    Passivate(u32),
     /// Fails the actor: the planted panic of the supervision test.
     #[cfg(test)]
     Panic,
@@ -69,15 +72,6 @@ impl CallActor {
     }
 }
 
-/// The actor's start arguments.
-pub(crate) struct Arguments {
-    pub(crate) id: CallId,
-    pub(crate) home: Arc<Home>,
-    pub(crate) committer: Committer,
-    pub(crate) context: Arc<Context>,
-    pub(crate) begin: Begin,
-}
-
 /// The call's state machine and its timer.
 pub(crate) struct State {
     id: CallId,
@@ -97,20 +91,27 @@ pub(crate) struct State {
     /// While the call is idle and its record is frozen in a shard: its reservations of CSeqs. Proposing them would move the
     /// records of all such calls to the main group at once.
     withheld: Option<Vec<CallCommand>>,
+    /// Whether `deadline` is that for passivation, and not the call's.
+    is_idling: bool,
+    /// Cloned by each task that will send its result to this actor.
+    tasks: Arc<()>,
 }
 
-impl Actor for CallActor {
-    type Msg = Msg;
-    type State = State;
-    type Arguments = Arguments;
-
-    async fn pre_start(&self, _: ActorRef<Msg>, it: Arguments) -> Result<State, ActorProcessingErr> {
-        Ok(State {
-            id: it.id,
-            home: it.home,
-            committer: it.committer,
-            since: (self.calls.site.now(), self.calls.site.wall()),
-            begin: Some((it.context, it.begin)),
+impl State {
+    /// The state of a call whose machine is yet to be made.
+    pub(crate) fn new(
+        site: &Site,
+        id: CallId,
+        home: Arc<Home>,
+        committer: Committer,
+        begin: (Arc<Context>, Begin),
+    ) -> Box<State> {
+        Box::new(State {
+            id,
+            home,
+            committer,
+            since: (site.now(), site.wall()),
+            begin: Some(begin),
             early: Vec::new(),
             call: None,
             deadline: None,
@@ -118,16 +119,44 @@ impl Actor for CallActor {
             open_end: None,
             kept: AtKept::default(),
             withheld: None,
+            is_idling: false,
+            tasks: Arc::default(),
         })
     }
 
+    /// Its entry in the timer wheel.
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    /// Whether every further message comes through [`Calls::tell`], and none is expected soon.
+    fn may_passivate(&self) -> bool {
+        self.call.as_ref().is_some_and(|call| call.is_settled()) && Arc::strong_count(&self.tasks) == 1
+    }
+}
+
+impl Actor for CallActor {
+    type Msg = Msg;
+    /// `None` once the call is passivated.
+    type State = Option<Box<State>>;
+    type Arguments = Box<State>;
+
+    async fn pre_start(
+        &self,
+        _: ActorRef<Msg>,
+        state: Box<State>,
+    ) -> Result<Self::State, ActorProcessingErr> {
+        Ok(Some(state))
+    }
+
     // The machine is made here and not in `pre_start`: from here on the supervisor learns of a failure.
-    async fn post_start(&self, me: ActorRef<Msg>, state: &mut State) -> Result<(), ActorProcessingErr> {
+    async fn post_start(&self, me: ActorRef<Msg>, state: &mut Self::State) -> Result<(), ActorProcessingErr> {
+        let Some(state) = state else { return Ok(()) };
         match state.begin.take() {
             Some((context, Begin::Inquiry(arrival, findings))) => {
                 let slow = arrival.findings.is_pending.then(|| self.calls.site.sleep(SLOW));
                 state.begin = Some((context, Begin::Arrival(arrival)));
-                self.calls.site.spawn("inquiry", look_up(me.clone(), findings, slow));
+                self.spawn_task("inquiry", &state.tasks, look_up(me.clone(), findings, slow));
             }
             begin => {
                 state.begin = begin;
@@ -137,67 +166,29 @@ impl Actor for CallActor {
         Ok(())
     }
 
-    async fn handle(&self, me: ActorRef<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorProcessingErr> {
-        if state.begin.is_some() {
-            self.wait(&me, state, msg);
-            return Ok(());
+    async fn handle(
+        &self,
+        me: ActorRef<Msg>,
+        msg: Msg,
+        slot: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
+        let Some(state) = slot else { return Ok(()) };
+        match msg {
+            msg if state.begin.is_some() => self.wait(&me, state, msg),
+            Msg::Passivate(handled) if state.may_passivate() => {
+                self.calls.passivate(state.id, &me, handled, slot)
+            }
+            Msg::Passivate(_) => {}
+            Msg::Due if state.is_idling => self.end_idling(state),
+            msg => self.receive(&me, state, msg),
         }
-        self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
-        let (now, wall) = self.time(state.since);
-        if matches!(msg, Msg::Due) {
-            if planted("timer-outlives-its-call") {
-                state.deadline = None;
-            }
-            // Another may have been set since this one passed.
-            self.calls.wheel.set(state.id, state.deadline.take(), None);
-            if self.is_mute(state) {
-                // Audio goes on at a kept address, so the limit on its duration must too.
-                if self.is_kept(state) && state.call.as_mut().is_some_and(|it| it.end_if_too_long(now, wall))
-                {
-                    self.pump(&me, state);
-                }
-                let again = now + MUTE;
-                self.calls.wheel.set(state.id, state.deadline, Some(again));
-                (state.deadline, state.unheard) = (Some(again), true);
-                return Ok(());
-            }
-        }
-        let is_kept = self.is_kept(state);
-        if let Some(call) = &mut state.call {
-            match msg {
-                Msg::Input(input) if is_kept => {
-                    let input = state.kept.receive(*input, self.calls.common.lease.is_cut_off());
-                    call.handle(now, wall, input);
-                }
-                Msg::Input(input) => {
-                    call.handle(now, wall, *input);
-                    if self.calls.site.config.keeps_at(state.home.media)
-                        && self.calls.common.lease.is_cut_off()
-                    {
-                        call.handle(now, wall, Input::CutOff);
-                    }
-                }
-                Msg::Due => {
-                    if std::mem::take(&mut state.unheard) {
-                        call.heard_again(now);
-                    }
-                    call.handle_timeout(now, wall);
-                }
-                Msg::Found(findings) => call.handle(now, wall, Input::Found(findings)),
-                Msg::Slow | Msg::InMainGroup => {}
-                #[cfg(test)]
-                Msg::Panic => std::panic::panic_any("planted"),
-            }
-            if is_kept && self.calls.common.lease.is_cut_off() && state.kept.is_hanging_up(call) {
-                call.handle(now, wall, Input::CutOff);
-            }
-        }
-        self.pump(&me, state);
         Ok(())
     }
 
-    async fn post_stop(&self, _: ActorRef<Msg>, state: &mut State) -> Result<(), ActorProcessingErr> {
-        self.calls.wheel.set(state.id, state.deadline.take(), None);
+    async fn post_stop(&self, _: ActorRef<Msg>, state: &mut Self::State) -> Result<(), ActorProcessingErr> {
+        if let Some(state) = state {
+            self.calls.wheel.set(state.id, state.deadline.take(), None);
+        }
         Ok(())
     }
 }
@@ -227,6 +218,83 @@ const EARLY_MAX: usize = 16;
 const MUTE: Duration = Duration::from_millis(50);
 
 impl CallActor {
+    /// Hands a message to the state machine.
+    fn receive(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
+        self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
+        let (now, wall) = self.time(state.since);
+        if matches!(msg, Msg::Due) {
+            if planted("timer-outlives-its-call") {
+                state.deadline = None;
+            }
+            // Another may have been set since this one passed.
+            self.calls.wheel.set(state.id, state.deadline.take(), None);
+            if self.is_mute(state) {
+                // Audio goes on at a kept address, so the limit on its duration must too.
+                if self.is_kept(state) && state.call.as_mut().is_some_and(|it| it.end_if_too_long(now, wall))
+                {
+                    self.pump(me, state);
+                }
+                let again = now + MUTE;
+                self.calls.wheel.set(state.id, state.deadline, Some(again));
+                (state.deadline, state.unheard) = (Some(again), true);
+                return;
+            }
+        }
+        let is_kept = self.is_kept(state);
+        if let Some(call) = &mut state.call {
+            match msg {
+                Msg::Input(input) if is_kept => {
+                    let input = state.kept.receive(*input, self.calls.common.lease.is_cut_off());
+                    call.handle(now, wall, input);
+                }
+                Msg::Input(input) => {
+                    call.handle(now, wall, *input);
+                    if self.calls.site.config.keeps_at(state.home.media)
+                        && self.calls.common.lease.is_cut_off()
+                    {
+                        call.handle(now, wall, Input::CutOff);
+                    }
+                }
+                Msg::Due => {
+                    if std::mem::take(&mut state.unheard) {
+                        call.heard_again(now);
+                    }
+                    call.handle_timeout(now, wall);
+                }
+                Msg::Found(findings) => call.handle(now, wall, Input::Found(findings)),
+                Msg::Slow | Msg::Wake | Msg::Passivate(_) => {}
+                #[cfg(test)]
+                Msg::Panic => std::panic::panic_any("planted"),
+            }
+            if is_kept && self.calls.common.lease.is_cut_off() && state.kept.is_hanging_up(call) {
+                call.handle(now, wall, Input::CutOff);
+            }
+        }
+        self.pump(me, state);
+    }
+
+    /// The call has been idle: its own deadline counts again, and its actor stops.
+    fn end_idling(&self, state: &mut State) {
+        let next = state.call.as_ref().and_then(|call| call.poll_timeout());
+        self.calls.wheel.set(state.id, state.deadline, next);
+        (state.deadline, state.is_idling) = (next, false);
+        self.calls.prepare_passivation(state.id);
+    }
+
+    /// Starts a task that sends its result to the actor, which is not passivated meanwhile.
+    fn spawn_task(
+        &self,
+        name: &'static str,
+        tasks: &Arc<()>,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let running = tasks.clone();
+        self.calls.site.spawn(name, async move {
+            task.await;
+            drop(running);
+        });
+    }
+
     /// The current time. Within a call, wall time is the start time plus monotonic time: otherwise a clock change would
     /// alter the call's duration in its CDR and on the bill.
     fn time(&self, (began, wall): (Instant, WallTime)) -> (Instant, WallTime) {
@@ -333,11 +401,11 @@ impl CallActor {
                     self.calls.propose(&state.committer, state.id, &state.home, command);
                 }
                 Output::Locate { wanted, draw } => {
-                    self.locate(me, &state.home, (wanted, draw), Input::Located);
+                    self.locate((me, &state.tasks), &state.home, (wanted, draw), Input::Located);
                 }
                 Output::LocatePeer { name, wanted, draw } => {
                     let found = |hops| Input::PeerLocated(name, hops);
-                    self.locate(me, &state.home, (wanted, draw), found);
+                    self.locate((me, &state.tasks), &state.home, (wanted, draw), found);
                 }
                 Output::Relay(RelayChange::Add(streams, ranges)) => {
                     let more = ports::more(&self.calls, &state.home, state.id, streams, ranges);
@@ -355,19 +423,9 @@ impl CallActor {
                     call.handle(now, wall, counted);
                 }
                 Output::Relay(RelayChange::LastPacket) => {
-                    let (now, wall) = self.time(state.since);
-                    // Without a lease, the peers may be sending to another node.
-                    if self.calls.site.cluster.may_send() {
-                        call.handle(
-                            now,
-                            wall,
-                            media::last_packet(&self.calls.site, self.calls.session(state.id)),
-                        );
-                    } else {
-                        call.heard_again(now);
-                    }
+                    self.report_last_packet(state.id, call, self.time(state.since));
                 }
-                Output::Ask(question) => self.ask(me, *question),
+                Output::Ask(question) => self.ask(me, &state.tasks, *question),
                 Output::Relay(change) => self.relay(me, state.id, &state.committer, change),
                 Output::Event(event) => self.calls.note(state.id, event),
                 Output::Ended(remains) => ended = Some(remains),
@@ -384,6 +442,15 @@ impl CallActor {
         self.arm(me, state, next, ended);
     }
 
+    fn report_last_packet(&self, id: CallId, call: &mut Call, (now, wall): (Instant, WallTime)) {
+        // Without a lease, the peers may be sending to another node.
+        if self.calls.site.cluster.may_send() {
+            call.handle(now, wall, media::last_packet(&self.calls.site, self.calls.session(id)));
+        } else {
+            call.heard_again(now);
+        }
+    }
+
     fn propose_withheld(
         &self,
         id: CallId,
@@ -396,7 +463,11 @@ impl CallActor {
 
     /// Sets the call's next deadline, or stops the actor if the call has ended.
     fn arm(&self, me: &ActorRef<Msg>, state: &mut State, next: Option<Instant>, ended: Option<Vec<Remains>>) {
-        let next = next.filter(|_| ended.is_none());
+        // Rounded, so that many calls share the wake-up.
+        let idle = self.calls.site.config.passivate_after;
+        let idle_at = self.calls.site.now().next_tick(idle) + idle;
+        state.is_idling = state.may_passivate() && next.is_none_or(|next| next > idle_at + idle);
+        let next = if state.is_idling { Some(idle_at) } else { next }.filter(|_| ended.is_none());
         if next != state.deadline {
             self.calls.wheel.set(state.id, state.deadline, next);
             state.deadline = next;
@@ -414,23 +485,23 @@ impl CallActor {
 
     fn locate(
         &self,
-        me: &ActorRef<Msg>,
+        (me, tasks): (&ActorRef<Msg>, &Arc<()>),
         home: &Home,
         (wanted, draw): (Wanted, u64),
         input: impl FnOnce(Vec<Hop>) -> Input + Send + 'static,
     ) {
         let me = me.clone();
         let found = self.calls.common.locator.clone().locate(home.context(), wanted, draw);
-        self.calls.site.spawn("locate", async move {
+        self.spawn_task("locate", tasks, async move {
             let _ = me.send_message(Msg::input(input(found.await)));
         });
     }
 
-    fn ask(&self, me: &ActorRef<Msg>, question: call::Question) {
+    fn ask(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, question: call::Question) {
         let (me, attempt) = (me.clone(), question.attempt);
         let answer =
             self.calls.site.world.documents.as_ref().map(|it| (question.url.shown(), it.post(question)));
-        self.calls.site.spawn("lookup", async move {
+        self.spawn_task("lookup", tasks, async move {
             let body = match answer {
                 Some((url, answer)) => {
                     answer.await.inspect_err(|why| tracing::warn!(url, why, "a look-up has failed")).ok()
@@ -487,7 +558,7 @@ impl CallActor {
                 }
             }
             RelayChange::Remove => match self.calls.release_media(id) {
-                Some(media) => media.send(media::Msg::Remove(me.clone())),
+                Some(media) => media.send(media::Msg::Remove(Some(me.clone()))),
                 // Nothing was relayed, so nothing was measured.
                 None => self.unmeasured(me),
             },

@@ -1,16 +1,16 @@
 //! The actor of one anchored media session. It controls playback, DTMF and SRTP index marks, reports relay events to the call,
 //! and removes the session's streams at the end. It never sees packets.
 //!
-//! Its commands wait in a queue that outlives it, and its streams stay in the relay when it fails. So a successor continues with
-//! the next command, and audio has no gap. Entries, attachments, pauses and statistics bypass the queue.
+//! It runs only while commands are waiting. Their queue outlives it, and its streams stay in the relay when it fails. So a
+//! successor continues with the next command, and audio has no gap. Entries, attachments, pauses and statistics bypass the queue.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use ::call::{Input, LegQuality, Mark, Side};
 use env::{RelayEntry, RelayEvent, RelayId, RelaySide, SideFigures, Sound, Speech};
-use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime};
+use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, ActorRuntime};
 
 use crate::calls::Calls;
 use crate::calls::actor::call;
@@ -30,7 +30,7 @@ pub(crate) enum Msg {
     /// An event of the relay.
     Noticed(RelayEvent),
     /// Removes all streams and sends their statistics to this call actor.
-    Remove(ActorRef<call::Msg>),
+    Remove(Option<ActorRef<call::Msg>>),
     /// Makes the handler panic, for the supervision tests.
     #[cfg(test)]
     Panic,
@@ -43,50 +43,57 @@ pub(crate) struct MediaHandle(Arc<Mutex<Inbox>>);
 struct Inbox {
     session: Session,
     commands: VecDeque<Msg>,
-    /// The current actor and its supervisor.
-    actor: Option<(ActorRef<()>, ActorId)>,
+    /// The calls of its thread.
+    calls: Weak<Calls>,
+    /// The running actor and its supervisor.
+    actor: Option<(ActorId, ActorId)>,
 }
 
 impl MediaHandle {
-    /// Queues a command and wakes the actor.
+    /// Queues a command, and starts an actor unless one runs. To be called on the session's thread.
     pub(crate) fn send(&self, msg: Msg) {
         let mut inbox = lock(&self.0);
         inbox.commands.push_back(msg);
-        inbox.wake();
-    }
-
-    /// Starts an actor for the session, which first executes the commands that are waiting.
-    pub(crate) fn spawn(&self, calls: &Arc<Calls>, supervisor: ActorCell) {
-        let (actor, parent) = (MediaActor { calls: calls.clone() }, supervisor.get_id());
-        let spawned = ActorRuntime::spawn_linked_instant(None, actor, self.clone(), supervisor);
-        let mut inbox = lock(&self.0);
-        inbox.actor = spawned.ok().map(|(actor, _)| (actor, parent));
-        if !inbox.commands.is_empty() {
-            inbox.wake();
+        if inbox.actor.is_none() {
+            self.spawn(&mut inbox);
         }
     }
 
-    /// The ids of the current actor and of its supervisor.
+    /// Replaces an actor that has failed.
+    pub(crate) fn restart(&self) {
+        self.spawn(&mut lock(&self.0));
+    }
+
+    /// While the node stops there is no supervisor, and no actor starts.
+    fn spawn(&self, inbox: &mut Inbox) {
+        inbox.actor = inbox.calls.upgrade().and_then(|calls| {
+            let supervisor = calls.supervisors.current()?;
+            let parent = supervisor.get_id();
+            let spawned =
+                ActorRuntime::spawn_linked_instant(None, MediaActor { calls }, self.clone(), supervisor);
+            let (actor, _) = spawned.ok()?;
+            actor.send_message(()).ok()?;
+            Some((actor.get_id(), parent))
+        });
+    }
+
+    /// The ids of the running actor and of its supervisor.
     pub(crate) fn actor(&self) -> Option<(ActorId, ActorId)> {
-        lock(&self.0).actor.as_ref().map(|(actor, supervisor)| (actor.get_id(), *supervisor))
+        lock(&self.0).actor
     }
 
     pub(crate) fn session(&self) -> Session {
         lock(&self.0).session
     }
 
+    /// The next command for the running actor. Without one, the actor must stop.
     fn next_command(&self) -> Option<(Session, Msg)> {
         let mut inbox = lock(&self.0);
-        Some((inbox.session, inbox.commands.pop_front()?))
-    }
-}
-
-impl Inbox {
-    fn wake(&self) {
-        if let Some((actor, _)) = &self.actor {
-            // If the actor has failed, its successor is woken when it starts.
-            let _ = actor.send_message(());
-        }
+        let Some(command) = inbox.commands.pop_front() else {
+            (inbox.actor, inbox.commands) = (None, VecDeque::new());
+            return None;
+        };
+        Some((inbox.session, command))
     }
 }
 
@@ -129,10 +136,10 @@ impl MediaSessions {
         Session { call, number: self.named.fetch_add(1, Ordering::Relaxed) + 1 }
     }
 
-    /// Adds a session, still without an actor.
-    pub(crate) fn insert(&self, session: Session) -> MediaHandle {
-        let handle =
-            MediaHandle(Arc::new(Mutex::new(Inbox { session, commands: VecDeque::new(), actor: None })));
+    /// Adds a session of a thread.
+    pub(crate) fn insert(&self, session: Session, calls: &Arc<Calls>) -> MediaHandle {
+        let inbox = Inbox { session, commands: VecDeque::new(), calls: Arc::downgrade(calls), actor: None };
+        let handle = MediaHandle(Arc::new(Mutex::new(inbox)));
         lock(&self.handles).insert(session.number, handle.clone());
         handle
     }
@@ -151,19 +158,24 @@ impl MediaSessions {
 
     /// Routes an event of the relay to its session.
     pub(crate) fn noticed(&self, event: RelayEvent) {
-        use RelayEvent::{Attachment, Digit, Forged, Heard, Latched, Mark, Said, Silent, Typed};
+        use RelayEvent::{Attachment, Digit, Forged, Latched, Mark, Said, Silent, Typed};
         let (Latched { id, .. }
         | Silent { id, .. }
-        | Heard { id, .. }
         | Forged { id, .. }
         | Mark { id, .. }
         | Said { id, .. }
         | Typed { id, .. }
         | Attachment { id, .. }
-        | Digit { id, .. }) = event;
+        | Digit { id, .. }) = event
+        else {
+            // No call uses `Heard`.
+            return;
+        };
         let handle = lock(&self.handles).get(&Session::number_of(id)).cloned();
-        if let Some(handle) = handle {
-            handle.send(Msg::Noticed(event));
+        if let Some(handle) = handle
+            && let Some(calls) = { lock(&handle.0).calls.upgrade() }
+        {
+            calls.on_its_thread(move |_| handle.send(Msg::Noticed(event)));
         }
     }
 
@@ -178,7 +190,7 @@ impl MediaSessions {
     }
 }
 
-/// The actor. Its only message means that commands are waiting.
+/// The actor. At its only message it executes the waiting commands, and stops.
 struct MediaActor {
     calls: Arc<Calls>,
 }
@@ -215,14 +227,15 @@ impl Actor for MediaActor {
                 }
                 Msg::Noticed(event) => self.noticed(session, event),
                 Msg::Remove(call) => {
-                    self.remove(session, &call);
-                    me.stop(None);
+                    self.remove(session, call);
+                    // Later commands have no streams, and stay in the queue.
                     break;
                 }
                 #[cfg(test)]
                 Msg::Panic => std::panic::panic_any("planted"),
             }
         }
+        me.stop(None);
         Ok(())
     }
 }
@@ -290,7 +303,7 @@ impl MediaActor {
         self.calls.tell(session.call, call::Msg::input(input));
     }
 
-    fn remove(&self, session: Session, call: &ActorRef<call::Msg>) {
+    fn remove(&self, session: Session, call: Option<ActorRef<call::Msg>>) {
         if self.calls.common.sessions.remove(session) {
             sub(&self.calls.site.metrics.media);
         }
@@ -302,7 +315,9 @@ impl MediaActor {
             ingress = ingress.or_else(|| quality(&figures.ingress));
             egress = egress.or_else(|| quality(&figures.egress));
         }
-        let _ = call.send_message(call::Msg::input(Input::Quality { ingress, egress }));
+        if let Some(call) = call {
+            let _ = call.send_message(call::Msg::input(Input::Quality { ingress, egress }));
+        }
     }
 }
 

@@ -1,0 +1,76 @@
+//! Passivation: an actor takes 6 KiB, more than its call. So the actor of an answered call stops when it has been idle for a
+//! moment, and leaves its state in the table. The next message starts a new actor with that state.
+
+use std::sync::Arc;
+
+use call::CallId;
+use ractor::{ActorRef, ActorRuntime};
+
+use crate::calls::Calls;
+use crate::calls::actor::call::{CallActor, Msg, State};
+use crate::lock;
+
+/// What has the state of a call.
+pub(crate) enum Carrier {
+    /// An actor, and the number of messages that [`Calls::tell`] has sent to it.
+    Actor(ActorRef<Msg>, u32),
+    /// No actor.
+    Passivated(Box<State>),
+    /// Nothing: the node stops.
+    Stopped,
+}
+
+impl Carrier {
+    /// The actor, if there is one.
+    pub(crate) const fn actor(&self) -> Option<&ActorRef<Msg>> {
+        if let Carrier::Actor(actor, _) = self { Some(actor) } else { None }
+    }
+}
+
+impl Calls {
+    /// Starts an actor under the thread's supervisor. While the node stops there is none.
+    pub(crate) fn spawn_actor(self: &Arc<Calls>, state: Box<State>) -> Carrier {
+        let spawned = self.supervisors.current().and_then(|supervisor| {
+            ActorRuntime::spawn_linked_instant(None, CallActor::new(self.clone()), state, supervisor).ok()
+        });
+        spawned.map_or(Carrier::Stopped, |(actor, _)| Carrier::Actor(actor, 0))
+    }
+
+    /// Sends a message to a call of this thread, and starts its actor if it is passivated. False if there is no such call.
+    pub(crate) fn tell(self: &Arc<Calls>, id: CallId, msg: Msg) -> bool {
+        let mut table = lock(&self.table);
+        let Some(live) = table.get_mut(id) else { return false };
+        live.carrier = match std::mem::replace(&mut live.carrier, Carrier::Stopped) {
+            Carrier::Passivated(state) => self.spawn_actor(state),
+            other => other,
+        };
+        let Carrier::Actor(actor, sent) = &mut live.carrier else { return false };
+        *sent = sent.wrapping_add(1);
+        actor.send_message(msg).is_ok()
+    }
+
+    /// Sends `Msg::Passivate` to the actor of a call, behind all messages so far.
+    pub(crate) fn prepare_passivation(&self, id: CallId) {
+        if let Some(Carrier::Actor(actor, sent)) = lock(&self.table).get(id).map(|live| &live.carrier) {
+            let _ = actor.send_message(Msg::Passivate(*sent));
+        }
+    }
+
+    /// Takes the state from an actor and stops it, unless a message has followed the first `handled`.
+    pub(super) fn passivate(
+        &self,
+        id: CallId,
+        me: &ActorRef<Msg>,
+        handled: u32,
+        state: &mut Option<Box<State>>,
+    ) {
+        let mut table = lock(&self.table);
+        if let Some(live) = table.get_mut(id)
+            && matches!(&live.carrier, Carrier::Actor(actor, sent) if actor.get_id() == me.get_id() && *sent == handled)
+            && let Some(state) = state.take()
+        {
+            live.carrier = Carrier::Passivated(state);
+            me.stop(None);
+        }
+    }
+}
