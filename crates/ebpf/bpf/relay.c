@@ -2,6 +2,7 @@
 // `cargo xtask ebpf` compiles this file to relay.o. src/rule.rs has the same structures.
 //
 // Packets are read and written through helpers, because direct access needs CAP_PERFMON on older kernels.
+// Without that capability, the verifier of some kernels also requires that a helper's buffer is initialised.
 
 #include <linux/bpf.h>
 #include <linux/if_ether.h>
@@ -79,7 +80,7 @@ static __always_inline int is_rtp(struct __sk_buff *skb, const struct datagram *
     if (bpf_ntohs(it->udp.len) != length || at + length > skb->len) return 0;
     if (it->flags >> 6 != 2 || (payload >= 72 && payload <= 76)) return 0;
     if (it->flags & 0x10) {
-        __be16 extension[2];
+        __be16 extension[2] = {};
         if (bpf_skb_load_bytes(skb, at + header, extension, sizeof extension)) return 0;
         header += 4 + bpf_ntohs(extension[1]) * 4;
     }
@@ -158,7 +159,7 @@ static __always_inline int forward_ipv4(struct __sk_buff *skb) {
     struct {
         struct iphdr ip;
         struct datagram datagram;
-    } packet;
+    } packet = {};
     struct iphdr *ip = &packet.ip;
     struct datagram *it = &packet.datagram;
     const __u32 at = ETH_HLEN + sizeof *ip;
@@ -183,7 +184,7 @@ static __always_inline int forward_ipv6(struct __sk_buff *skb) {
     struct {
         struct ipv6hdr ip;
         struct datagram datagram;
-    } packet;
+    } packet = {};
     struct ipv6hdr *ip = &packet.ip;
     struct datagram *it = &packet.datagram;
     const __u32 at = ETH_HLEN + sizeof *ip;
