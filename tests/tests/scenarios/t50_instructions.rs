@@ -12,7 +12,7 @@ use tests::sipp::Transport;
 use tests::wait;
 
 /// The last count, with the suite's build. Lower it after a gain; raise it only for a reason that the commit gives.
-const RECORDED: f64 = 1_410_000.0;
+const RECORDED: f64 = 1_220_000.0;
 const TOLERANCE: f64 = 0.1;
 const CALLS: u64 = 6;
 
