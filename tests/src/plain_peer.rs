@@ -12,10 +12,10 @@ const PACKET_TIME: Duration = Duration::from_millis(20);
 #[derive(Debug, Default)]
 pub struct Report {
     /// Calls that were answered and then ended by BYE.
-    pub completed: usize,
+    pub completed: u64,
     /// RTP packets received.
     pub received: u64,
-    /// The longest time between two packets of a call.
+    /// The longest time between two packets of a call, or between its last packet and its end.
     pub longest_gap: Duration,
 }
 
@@ -60,7 +60,7 @@ impl PlainPeer {
     }
 
     /// Runs until so many calls are completed, or 20 s after they should be. Callers hang up after `hold`.
-    pub fn run(mut self, calls: usize, hold: Duration) -> Report {
+    pub fn run(mut self, calls: u64, hold: Duration) -> Report {
         let (mut due, mut buffer) = (wait::now(), [0; 4096]);
         let deadline = due + hold + Duration::from_secs(20);
         while self.report.completed < calls && wait::now() < deadline {
@@ -124,7 +124,8 @@ impl PlainPeer {
             self.send(&end, &format!("SIP/2.0 200 OK\r\n{copied}To: {to}{tag}\r\n"), is_invite, source);
         }
         if after(message, "\nCSeq: ").ends_with("BYE") {
-            self.report.completed += usize::from(is_ok || message.starts_with("BYE"));
+            end.close_gap(wait::now(), &mut self.report);
+            self.report.completed += u64::from(is_ok || message.starts_with("BYE"));
         } else {
             self.ends.push(end);
         }
@@ -155,12 +156,16 @@ impl PlainPeer {
 }
 
 impl End {
+    fn close_gap(&mut self, now: Instant, report: &mut Report) {
+        let last = self.last_packet.replace(now).unwrap_or(now);
+        report.longest_gap = report.longest_gap.max(now - last);
+    }
+
     /// Counts the packets that have arrived, and sends one.
     fn exchange_audio(&mut self, now: Instant, report: &mut Report) {
         while self.rtp.recv(&mut [0; 256]).is_ok() {
             report.received += 1;
-            let last = self.last_packet.replace(now).unwrap_or(now);
-            report.longest_gap = report.longest_gap.max(now - last);
+            self.close_gap(now, report);
         }
         let Some(remote) = self.remote_media else { return };
         self.sequence += 1;

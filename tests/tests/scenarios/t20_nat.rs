@@ -97,25 +97,30 @@ fn at(text: &str) -> SocketAddr {
     text.parse().expect("an address")
 }
 
-/// 25 calls from the carrier to the PBX inside.
+/// The calls in each direction. The audio of 25 takes a quarter of a core, which the suite's other tests don't leave.
+fn calls() -> u64 {
+    length(5, 25)
+}
+
+/// Calls from the carrier to the PBX inside.
 fn incoming(net: &Net, hold: Duration) -> [JoinHandle<Report>; 2] {
     let (mix, to) =
         (Mix { hold, ..Mix::default() }, LoadArgs::new(at("203.0.113.100:5060"), at("198.51.100.20:5081")));
-    let callers = LoadArgs { rate: 50.0, calls: 25, media: true, mix, run: Some(1), ..to };
-    let callees = LoadArgs { listen: at("10.77.0.4:5080"), calls: 0, awaits: 25, ..callers.clone() };
+    let callers = LoadArgs { rate: 50.0, calls: calls(), media: true, mix, run: Some(1), ..to };
+    let callees = LoadArgs { listen: at("10.77.0.4:5080"), calls: 0, awaits: calls(), ..callers.clone() };
     [("pbx", callees), ("carrier", callers)]
         .map(|(host, args)| net.spawn(host, move || run(&args).expect("its port is free")))
 }
 
-/// 25 calls from the IPv6 PBX to the carrier.
+/// Calls from the IPv6 PBX to the carrier.
 fn outgoing(net: &Net, hold: Duration) -> [JoinHandle<plain_peer::Report>; 2] {
     let carrier = net.on("carrier", || PlainPeer::bind(at("198.51.100.20:5080")));
     let pbx = move || {
         let mut pbx = PlainPeer::bind(at("[2001:db8:99::6]:5080"));
-        (0..25).for_each(|_| pbx.call(at("[2001:db8:77::100]:5060"), "+31209876543", "+31612345678"));
-        pbx.run(25, hold)
+        (0..calls()).for_each(|_| pbx.call(at("[2001:db8:77::100]:5060"), "+31209876543", "+31612345678"));
+        pbx.run(calls(), hold)
     };
-    [net.spawn("carrier", move || carrier.run(25, hold)), net.spawn("pbx-6", pbx)]
+    [net.spawn("carrier", move || carrier.run(calls(), hold)), net.spawn("pbx-6", pbx)]
 }
 
 /// Waits until the home's holder has all these addresses, and gives that node.
@@ -158,7 +163,7 @@ fn t20_behind_nat_audio_is_back_long_before_a_slow_hook_ends() {
             .filter(|it| it["state"] == "answered")
             .count()
     };
-    wait::until("50 calls are answered", PATIENCE, || answered() == 50);
+    wait::until("all calls are answered", PATIENCE, || answered() as u64 == 2 * calls());
     wait::pass(Duration::from_secs(1));
     fs::write(dir.path().join("delay"), "15").unwrap();
     hosts.kill(victim);
@@ -168,15 +173,15 @@ fn t20_behind_nat_audio_is_back_long_before_a_slow_hook_ends() {
         (it.rtp.received, it.rtp.longest_gap_ms)
     });
     let outgoing = outgoing.map(|end| end.join().unwrap()).map(|it| {
-        assert_eq!(it.completed, 25, "{it:?}");
+        assert_eq!(it.completed, calls(), "{it:?}");
         (it.received, it.longest_gap.as_secs_f64() * 1_000.0)
     });
     for (received, gap_ms) in incoming.into_iter().chain(outgoing) {
         println!("{received} packets, longest gap {gap_ms:.0} ms");
-        // Each of 25 ends is sent 50 packets a second. Without the re-INVITE a third of them would arrive.
-        assert!(received > 25 * 50 * hold.as_secs() * 2 / 3 && gap_ms < length(6_000.0, 2_000.0));
+        // Each end is sent 50 packets a second. Without the re-INVITE a third of them would arrive.
+        assert!(received > calls() * 50 * hold.as_secs() * 2 / 3 && gap_ms < length(6_000.0, 2_000.0));
     }
-    wait::until("each call has its record", PATIENCE, || hosts.records(survivor).len() == 50);
+    wait::until("each call has its record", PATIENCE, || hosts.records(survivor).len() as u64 == 2 * calls());
     let moved =
         |record: &tests::record::Record| record.0["events"].to_string().contains("moved-to-node-address");
     assert!(hosts.records(survivor).iter().all(moved));
@@ -209,7 +214,7 @@ fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
         holder_with(&hosts, "eth0", &["10.77.0.100", "10.77.0.101"])
     );
     for report in incoming(&hosts.net, Duration::from_secs(1)).map(|end| end.join().unwrap()) {
-        assert!(report.is_good() && report.rtp.received > 25 * 10, "{report:?}");
+        assert!(report.is_good() && report.rtp.received > calls() * 10, "{report:?}");
     }
     let doctor = hosts.ask(1, "/v1/doctor/inside").unwrap();
     for address in
