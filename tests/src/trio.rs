@@ -89,7 +89,10 @@ impl Trio {
         trio.nodes.iter_mut().for_each(|node| node.spawn_by(&setup.launcher));
         trio.nodes.iter_mut().for_each(Node::wait_ready);
         let resources = toml(&trio);
-        trio.node(1).apply(&resources);
+        // `banyan apply` refuses an empty file.
+        if !resources.is_empty() {
+            trio.node(1).apply(&resources);
+        }
         trio.spread();
         if setup.shard_size > 0 {
             trio.await_shards();
