@@ -11,7 +11,7 @@ use crate::output;
 const CALLS_PER_CORE: u64 = 1_000;
 
 /// The same for calls that the process relays, with SRTP on both legs.
-const RELAYED_PER_CORE: u64 = 500;
+const RELAYED_PER_CORE: u64 = 333;
 
 /// The same for calls with G.722 or Opus.
 const TRANSCODED_PER_CORE: u64 = node::relay::COSTLY_PER_THREAD as u64;
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn transcoding_needs_nodes_and_recording_needs_storage() {
-        // 300 plain calls, 200 that count twice and 500 that count 20 times are 10,700: six nodes of 2,000, and a spare.
+        // 300 plain calls, 200 that count 3 times and 500 that count 20 times are 10,900: six nodes of 2,000, and a spare.
         // 200 times 256 kbit/s.
         let plan = planned(&["--calls", "1000", "--transcoded", "50", "--recorded", "20"]);
         assert_eq!((&plan["nodes"], &plan["recording_kbit_per_second"]), (&7.into(), &51_200.into()));
@@ -198,10 +198,10 @@ mod tests {
     #[test]
     fn seats_are_calls_and_callers_who_wait() {
         let plan = planned(&["--seats", "5000", "--cores", "2", "--srtp", "100"]);
-        // 7,500 calls with SRTP at 1,000 a node, and one node more.
+        // 7,500 calls with SRTP count as 22,500: twelve nodes of 2,000, and a spare.
         assert_eq!(
             (&plan["channels"], &plan["nodes"], &plan["seats"]),
-            (&7_500.into(), &9.into(), &5_000.into())
+            (&7_500.into(), &13.into(), &5_000.into())
         );
         assert_eq!(planned(&["--calls", "7500"])["nodes"], 5);
         assert!(Cli::try_parse_from(["banyan", "plan"]).is_err(), "of what?");
