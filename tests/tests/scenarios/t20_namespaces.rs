@@ -36,7 +36,7 @@ fn one_kill(hosts: &mut Hosts, victim: u8, guard_too: bool, records: &mut usize)
     let survivor = victim % 3 + 1;
     let home = hosts.home_of(victim);
     let capture = Capture::start(&hosts.net, &["carrier", "pbx"]);
-    let (talking, ringing) = length((60, 7), (300, 34));
+    let (talking, ringing) = length((20, 3), (300, 34));
     let calls = [
         Calls::place(hosts, home, Kind::Talk, talking),
         Calls::place(hosts, home, Kind::Answer, ringing),
@@ -73,6 +73,8 @@ fn one_kill(hosts: &mut Hosts, victim: u8, guard_too: bool, records: &mut usize)
     let spoken: Vec<_> = frames.iter().filter(of_home).filter(|it| it.sip.is_some()).collect();
     let because: Vec<_> = spoken.iter().filter(|it| it.at >= killed && it.at < quiet_until).collect();
     assert!(because.is_empty(), "{} messages because of the takeover: {:?}", because.len(), because.first());
+    let probe = frames.iter().find(|it| it.sip.as_ref().is_some_and(|it| it.starts_with("OPTIONS")));
+    assert!(probe.is_none(), "a probe could fall into the takeover: {probe:?}");
     assert!(spoken.len() > placed, "the capture hears SIP at all: {} messages", spoken.len());
     let dead = hosts.net.hardware(Hosts::host(victim));
     let first = frames.iter().filter(of_home).find(|it| it.at >= killed && it.hardware != dead);
@@ -268,7 +270,7 @@ impl Calls {
 fn stage(detect: Duration) -> Hosts {
     let hosts = Hosts::start(detect);
     let carrier = hosts.net.address("carrier");
-    // No OPTIONS probes: one sent just then would be mistaken for a message caused by the takeover.
+    // No OPTIONS probes of the carrier or a PBX: one sent just then would be mistaken for a message caused by the takeover.
     let mut toml = format!(
         "[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{carrier}:5080\"]\nnetworks = [\"{carrier}/32\"]\n\
          concurrent = 100000\n[gateway.probe]\ninterval = \"0s\"\n"
@@ -283,7 +285,8 @@ fn stage(detect: Duration) -> Hosts {
         toml += &format!(
             "\n[[trunk]]\nname = \"pbx-{number}\"\nprofile = \"generic\"\n[trunk.access]\nnetworks = [\"{ip}/32\"]\n\
              auth = [\"address\"]\n[trunk.limits]\nconcurrent = 100000\nper_minute = 1000000\nper_hour = 1000000\n\
-             [trunk.media]\nports = \"20000-29999\"\n[trunk.delivery]\ntargets = [\"sip:{callee}\"]\n\
+             [trunk.probe]\ninterval = \"0s\"\n[trunk.media]\nports = \"20000-29999\"\n\
+             [trunk.delivery]\ntargets = [\"sip:{callee}\"]\n\
              [[number]]\ne164 = \"+3120123456{number}\"\ntrunk = \"pbx-{number}\"\n"
         );
     }
