@@ -1,5 +1,5 @@
 //! The system calls that no safe crate offers in the shape we need: datagrams in batches
-//! (`recvmmsg`, `sendmmsg`), receive buffers, the limit on open files, memory that outlives its process, sockets
+//! (`recvmmsg`, `sendmmsg`, `io_uring`), receive buffers, the limit on open files, memory that outlives its process, sockets
 //! for whole frames, netlink requests, and the processor time of another thread.
 //!
 //! This is one of the two places in the workspace where `unsafe` is allowed; every block explains why it is sound.
@@ -27,6 +27,7 @@ mod memory;
 pub mod netlink;
 mod packet;
 mod recv;
+mod ring;
 mod send;
 mod socket;
 mod thread_clock;
@@ -35,6 +36,7 @@ pub use limits::{OpenFiles, open_files, raise_open_files};
 pub use memory::SharedMemory;
 pub use packet::{FrameFilter, packet_socket};
 pub use recv::{RecvBatch, recv_batch};
+pub use ring::{Destination, Ring};
 pub use send::{Sender, send_batch};
 pub use socket::{receive_buffer, set_receive_buffer, watch_readable};
 pub use thread_clock::ThreadClock;

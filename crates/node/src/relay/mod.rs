@@ -3,17 +3,19 @@
 //!
 //! The control side (actors) binds sockets, updates sessions and passes them to a thread through a mailbox. A thread
 //! receives a packet, gets the session's verdict and sends. Each session has its own lock, which both sides hold for
-//! one packet or one update, so an update is in effect as soon as it returns.
+//! one batch of packets or one update, so an update is in effect as soon as it returns.
 //!
 //! A stream that decodes or encodes moves to one of the codec threads, so that plain streams never wait for it. The kernel forwards the RTP of
 //! plain streams where it can (`kernel.rs`).
 
 mod attachments;
+mod batch;
 mod kernel;
 mod prompts;
 mod shard;
 mod sockets;
 mod sound;
+mod stream;
 #[cfg(test)]
 mod tests;
 

@@ -1,9 +1,6 @@
-//! One relay thread: it waits, receives a packet, gets the session's verdict and sends.
+//! One relay thread: it waits for sockets with packets, relays them in batches, and serves the sessions' timers.
 //!
-//! A packet costs one receive, one uncontended lock and one send. A busy thread pauses between rounds, so that one wake-up serves
-//! many packets. A socket whose peer steadily sends and receives at one address is connected to it, which saves the kernel a
-//! route look-up per packet. Every packet is still sent to the address in the verdict, and the socket is disconnected
-//! when the peer stops sending or the entry changes.
+//! A busy thread pauses between rounds, so that one wake-up serves many packets.
 //!
 //! The control side registers and closes sockets itself, so a call's set-up and end do not wake the thread.
 
@@ -12,23 +9,22 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use env::{Clock, RelayId, RelaySide};
 use machine::Instant;
-use media::{Component, GROWTH_MAX, RelaySession, Verdict};
 use rustix::event::{EventfdFlags, epoll, eventfd};
-use rustix::net::{RecvFlags, SendFlags, connect, connect_unspec, recv, recvfrom, send, sendto};
+use syscall::Ring;
 
+use super::batch::{BATCH_MAX, Batch};
 use super::sockets::{SocketId, Sockets};
+use super::stream::Stream;
 use super::{Shared, SharedSession, lock};
 
 /// The number of sockets that one wake-up serves before it checks the mailbox.
 const EVENTS_MAX: usize = 512;
-/// A larger datagram is no RTP of ours.
-const PACKET_MAX: usize = 8 * 1024;
 /// More than this many packets cannot wait on a socket.
 const BACKLOG_MAX: usize = 4096;
 /// The interval between checks for silence.
@@ -101,11 +97,7 @@ impl Shard {
                 Slot(posted.slots - 1)
             })
         };
-        let (session, weak) = (Arc::clone(session), Arc::downgrade(sockets));
-        self.post(Change::Add(
-            slot,
-            Stream { id, is_new: true, session, sockets: weak, connected: Connected::default() },
-        ));
+        self.post(Change::Add(slot, Stream::new(id, session, sockets)));
         for which in SocketId::ALL {
             let data = epoll::EventData::new_u64((slot.0 as u64) << 2 | which.bits());
             // A system out of memory for this leaves a silent stream; the silence is reported.
@@ -160,114 +152,6 @@ impl Drop for Shard {
     }
 }
 
-/// A stream as its thread knows it.
-struct Stream {
-    id: RelayId,
-    /// Until its first sweep, the thread that had it before may still disconnect its sockets.
-    is_new: bool,
-    session: SharedSession,
-    /// The control side closes them.
-    sockets: Weak<Sockets>,
-    connected: Connected,
-}
-
-/// The peers that the RTP sockets are connected to.
-#[derive(Clone, Copy, Default)]
-struct Connected {
-    ingress: Option<SocketAddr>,
-    egress: Option<SocketAddr>,
-}
-
-impl Stream {
-    fn open(&self) -> Option<Open<'_>> {
-        Some(Open { id: self.id, sockets: self.sockets.upgrade()?, connected: &self.connected })
-    }
-
-    /// Connects or disconnects a side's RTP socket; true if it is newly connected to `peer`.
-    fn set_connected(&mut self, side: RelaySide, peer: Option<SocketAddr>) -> bool {
-        let connected = match side {
-            RelaySide::Ingress => &mut self.connected.ingress,
-            RelaySide::Egress => &mut self.connected.egress,
-        };
-        if *connected == peer {
-            return false;
-        }
-        *connected = None;
-        let Some(sockets) = self.sockets.upgrade() else { return false };
-        let socket = sockets.at(SocketId::rtp(side));
-        match peer {
-            Some(peer) => connect(socket, &peer).is_ok(),
-            None => {
-                let _ = connect_unspec(socket);
-                false
-            }
-        }
-    }
-
-    fn disconnect(&mut self) {
-        self.set_connected(RelaySide::Ingress, None);
-        self.set_connected(RelaySide::Egress, None);
-    }
-}
-
-/// A stream's sockets while they are in use.
-struct Open<'a> {
-    id: RelayId,
-    sockets: Arc<Sockets>,
-    connected: &'a Connected,
-}
-
-impl Open<'_> {
-    /// The only address that this socket receives from, if it is connected.
-    fn connected(&self, which: SocketId) -> Option<SocketAddr> {
-        match (which.component(), which.side()) {
-            (Component::Rtcp, _) => None,
-            (Component::Rtp, RelaySide::Ingress) => self.connected.ingress,
-            (Component::Rtp, RelaySide::Egress) => self.connected.egress,
-        }
-    }
-
-    /// Receives one packet without waiting.
-    fn receive(&self, which: SocketId, buffer: &mut [u8]) -> rustix::io::Result<(usize, SocketAddr)> {
-        // Asking for the true length shows what did not fit.
-        let flags = RecvFlags::DONTWAIT | RecvFlags::TRUNC;
-        let socket = self.sockets.at(which);
-        match self.connected(which) {
-            Some(from) => recv(socket, buffer, flags).map(|(_, length)| (length, from)),
-            None => {
-                let (_, length, from) = recvfrom(socket, buffer, flags)?;
-                let from = from.and_then(|from| SocketAddr::try_from(from).ok());
-                Ok((length, from.ok_or(rustix::io::Errno::AFNOSUPPORT)?))
-            }
-        }
-    }
-
-    /// Sends a packet. It is lost if the send buffer is full or the destination port is closed, as on a network.
-    fn send(&self, which: SocketId, to: SocketAddr, packet: &[u8]) {
-        let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-        let socket = self.sockets.at(which);
-        if self.connected(which) == Some(to) {
-            // An error can be an ICMP message about an earlier packet, reported once instead of sending.
-            let _ = send(socket, packet, flags).or_else(|_| send(socket, packet, flags));
-        } else {
-            let _ = sendto(socket, packet, flags, &to);
-        }
-    }
-
-    /// Sends what a session's processor has generated, and hands over what it has for files and streams.
-    fn flush(&self, now: Instant, shared: &Shared, session: &mut RelaySession, buffer: &mut [u8]) {
-        let is_mute = |side| shared.is_mute(now, self.sockets.ip(side));
-        while let Some(it) = session.poll_transmit(now, buffer) {
-            if let Some(packet) =
-                buffer.get(..it.length).filter(|_| session.is_unleased() || !is_mute(it.side))
-            {
-                self.send(SocketId::of(it.side, it.component), it.to, packet);
-            }
-        }
-        shared.consumers.deliver(self.id, session, !session.is_unleased() && is_mute(RelaySide::Ingress));
-    }
-}
-
 /// The thread's own side.
 struct Worker {
     mailbox: Arc<Mailbox>,
@@ -281,7 +165,10 @@ struct Worker {
 impl Worker {
     fn run(&mut self, clock: &dyn Clock) {
         let mut events = Vec::with_capacity(EVENTS_MAX);
-        let mut buffer = vec![0; PACKET_MAX + GROWTH_MAX];
+        let mut batch = Batch::new(Ring::new().unwrap_or_else(|error| {
+            tracing::debug!(%error, "io_uring is not available, so the relay makes a system call for each packet");
+            Ring::default()
+        }));
         let mut sweep_at = clock.now() + SWEEP;
         let (mut play_at, mut is_busy) = (sweep_at, false);
         loop {
@@ -302,16 +189,19 @@ impl Worker {
             }
             let now = clock.now();
             is_busy = !events.is_empty() && now.since(began) < PAUSE / 4;
-            let keys = || events.iter().map(|it| it.data.u64());
-            if keys().any(|it| it == MAILBOX) {
+            // The sockets of one stream become neighbours, and the mailbox comes last.
+            events.sort_unstable_by_key(|it| it.data.u64());
+            if events.pop_if(|it| it.data.u64() == MAILBOX).is_some() {
                 let _ = rustix::io::read(&self.mailbox.wake, &mut [0; 8]);
             }
             if !self.apply_changes() {
                 return;
             }
-            keys().filter(|it| *it != MAILBOX).for_each(|it| _ = self.serve(now, it, &mut buffer));
+            for events in events.chunks(BATCH_MAX) {
+                self.serve(now, events.iter().map(|it| it.data.u64()), &mut batch);
+            }
             if !self.playing.is_empty() && (now >= play_at || play_at > now + PLAYBACK_INTERVAL) {
-                self.play(now, &mut buffer);
+                self.play(now, &mut batch);
                 // Keep a fixed rate, unless the thread was stalled.
                 let next = play_at + PLAYBACK_INTERVAL;
                 play_at = if (now..now + PLAYBACK_INTERVAL).contains(&next) {
@@ -321,54 +211,22 @@ impl Worker {
                 };
             }
             if now >= sweep_at {
-                self.sweep(now, &mut buffer);
+                self.sweep(now, &mut batch);
                 sweep_at = now + SWEEP;
             }
         }
     }
 
-    /// Relays one packet of a socket that has some; false if it had none. A socket with more is served again
+    /// Relays one packet of each socket with these epoll keys; false if none had one. A socket with more is served again
     /// in the next round, after all others: a flood on one port takes no other call's turn.
-    fn serve(&self, now: Instant, data: u64, buffer: &mut [u8]) -> bool {
-        let which = SocketId::from_bits(data);
-        let stream = usize::try_from(data >> 2).ok().and_then(|index| self.streams.get(index));
-        let Some(Some(served)) = stream else { return false };
-        let Some(stream) = served.open() else { return false };
-        // An error here is an ICMP message about an earlier packet, or a race: nothing to relay.
-        let (room, _) = buffer.split_at_mut(PACKET_MAX);
-        let Ok((length, from)) = stream.receive(which, room) else { return false };
-        if length > PACKET_MAX {
-            return true;
-        }
-        let mut session = lock(&served.session);
-        let Some(session) = session.as_mut() else { return true };
-        let has_rules = session.has_rules();
-        if has_rules && which.component() == Component::Rtp && session.knows(which.side(), from.ip()) {
-            session.withdraw(&self.shared, which.side());
-        }
-        let verdict = session.received(now, which.side(), which.component(), from, buffer, length);
-        if has_rules {
-            session.withdraw_outdated(&self.shared);
-        }
-        while let Some(event) = session.poll_event() {
-            lock(&self.shared.events).push(event);
-        }
-        if let Some(sound) = &self.shared.sound
-            && let Some(copy) = session.poll_captured()
-        {
-            sound.keep(from, &copy);
-        }
-        // The lock is held while sending: once an update has returned, nothing goes to the old address.
-        if let Verdict::Forward { to, length } = verdict
-            && let Some(packet) = buffer.get(..length)
-            && (session.is_unleased() || !self.shared.is_mute(now, stream.sockets.ip(which.across().side())))
-        {
-            stream.send(which.across(), to, packet);
-        }
-        if session.is_processed() {
-            stream.flush(now, &self.shared, session, buffer);
-        }
-        true
+    fn serve(&self, now: Instant, keys: impl Iterator<Item = u64>, batch: &mut Batch) -> bool {
+        let open = |key: u64| {
+            let stream = self.streams.get(usize::try_from(key >> 2).ok()?)?.as_ref()?;
+            Some((stream.open()?, SocketId::from_bits(key)))
+        };
+        let mut sockets = Vec::with_capacity(keys.size_hint().0);
+        sockets.extend(keys.filter_map(open));
+        batch.relay(now, &self.shared, &sockets)
     }
 
     /// Applies the control side's requests; false if one is to stop.
@@ -402,28 +260,29 @@ impl Worker {
     }
 
     /// Sends the packets of players and processors that are due.
-    fn play(&mut self, now: Instant, buffer: &mut [u8]) {
+    fn play(&mut self, now: Instant, batch: &mut Batch) {
         let Worker { streams, playing, shared, .. } = self;
+        let (ring, buffer) = batch.single();
         playing.retain(|index| {
             let Some(Some(served)) = streams.get(*index) else { return false };
-            let mut session = lock(&served.session);
+            let mut session = lock(served.session());
             let Some((stream, session)) = served.open().zip(session.as_mut()) else { return false };
             let side = session.playback_side();
             if let Some(side) = side {
-                let is_mute = !session.is_unleased() && !shared.may_play(now, stream.sockets.ip(side));
+                let is_mute = !session.is_unleased() && !shared.may_play(now, stream.ip(side));
                 // A processor sends whatever the player gives it.
                 while let Some((to, length)) = (!is_mute || !session.is_processed())
                     .then(|| session.poll_playback(now, buffer))
                     .flatten()
                 {
                     if let Some(packet) = buffer.get(..length).filter(|_| !is_mute) {
-                        stream.send(SocketId::rtp(side), to, packet);
+                        ring.send([stream.datagram(SocketId::rtp(side), to, packet)]);
                     }
                 }
             }
             if session.is_processed() {
                 session.tick(now);
-                stream.flush(now, shared, session, buffer);
+                stream.flush(now, shared, session, (ring, buffer));
             }
             while let Some(event) = session.poll_event() {
                 lock(&shared.events).push(event);
@@ -433,12 +292,12 @@ impl Worker {
     }
 
     /// Lets every session detect silence, and gives steady peers a rule or a connected socket.
-    fn sweep(&mut self, now: Instant, buffer: &mut [u8]) {
+    fn sweep(&mut self, now: Instant, batch: &mut Batch) {
         self.shared.kernel.get().into_iter().for_each(|it| it.renew(&self.shared));
         for index in 0..self.streams.len() {
             let Some(Some(stream)) = self.streams.get_mut(index) else { continue };
-            let is_new = std::mem::take(&mut stream.is_new);
-            let steady = match lock(&stream.session).as_mut() {
+            let is_new = stream.take_new();
+            let steady = match lock(stream.session()).as_mut() {
                 None => continue,
                 Some(session) => {
                     session.sweep(&self.shared, now);
@@ -455,7 +314,7 @@ impl Worker {
                 }
             };
             for (side, peer) in steady {
-                self.follow_peer(now, index, side, peer, buffer);
+                self.follow_peer(now, index, side, peer, batch);
             }
         }
     }
@@ -467,28 +326,25 @@ impl Worker {
         index: usize,
         side: RelaySide,
         peer: Option<SocketAddr>,
-        buffer: &mut [u8],
+        batch: &mut Batch,
     ) {
         let connected = self
             .streams
             .get_mut(index)
             .and_then(Option::as_mut)
-            .is_some_and(|stream| stream.set_connected(side, peer));
+            .is_some_and(|stream| stream.connect(side, peer));
         if !connected {
             return;
         }
         // Packets queued before the `connect` may have any source, so they are read with their addresses.
         let data = (index as u64) << 2 | SocketId::rtp(side).bits();
         for _ in 0..BACKLOG_MAX {
-            if !self.serve(now, data, buffer) {
+            if !self.serve(now, [data].into_iter(), batch) {
                 break;
             }
         }
         if let Some(Some(stream)) = self.streams.get_mut(index) {
-            match side {
-                RelaySide::Ingress => stream.connected.ingress = peer,
-                RelaySide::Egress => stream.connected.egress = peer,
-            }
+            stream.set_connected(side, peer);
         }
     }
 }
