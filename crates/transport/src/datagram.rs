@@ -84,8 +84,8 @@ impl Pacing {
 const WINDOW: Duration = Duration::from_millis(100);
 /// From this many datagrams in a window on, a socket is busy: about 330 calls a second.
 const BUSY: usize = 200;
-/// Half the interval at which a busy node commits.
-const INTERVAL: Duration = Duration::from_millis(3);
+/// A third of the interval at which a busy node commits. Half of it would add a millisecond to the post-dial delay.
+const INTERVAL: Duration = Duration::from_millis(2);
 
 #[cfg(test)]
 mod tests {
@@ -100,9 +100,9 @@ mod tests {
         let mut pacing = Pacing::default();
         assert_eq!(pacing.after(at(0), 199), Read::OnArrival);
         assert_eq!(pacing.after(at(100), 200), Read::OnArrival);
-        assert_eq!(pacing.after(at(200), 1), Read::At(at(201)));
-        assert_eq!(pacing.after(at(201), 64), Read::Now);
-        assert_eq!(pacing.after(at(201), 0), Read::At(at(204)));
+        assert_eq!(pacing.after(at(200), 1), Read::At(at(202)));
+        assert_eq!(pacing.after(at(202), 64), Read::Now);
+        assert_eq!(pacing.after(at(203), 0), Read::At(at(204)));
         assert_eq!(pacing.after(at(300), 0), Read::OnArrival);
     }
 
