@@ -28,12 +28,14 @@ fn t20_telephones_hear_each_other_again_when_their_node_is_dead() {
     wait::until("the calls are up", PATIENCE, || {
         sum(&trio, "banyan_calls_answered_total") >= f64::from(calls)
     });
+    let set_up = begun.elapsed();
     wait::pass(Duration::from_secs(2));
     trio.node_mut(1).kill();
     // An upper bound on the audio received so far.
     let before = usize::try_from(begun.elapsed().as_millis() / 100).unwrap_or(usize::MAX);
     wait::until("the peers know", PATIENCE, || sum(&trio, "banyan_rehomed_calls_total") >= f64::from(calls));
-    wait::pass(Duration::from_secs(3));
+    // The bound includes the set-up, during which there may have been no audio.
+    wait::pass(set_up + Duration::from_secs(3));
 
     // Half of the calls are ended by the caller, half by the callee.
     for (pair, (caller, callee)) in pairs.iter_mut().enumerate() {

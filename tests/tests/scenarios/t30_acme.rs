@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use memchr::memmem;
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -58,8 +59,9 @@ fn t30_one_node_orders_a_certificate_and_all_use_it_and_its_successor() {
         assert_eq!((&known[0]["state"], &known[0]["last_error"]), (&"valid".into(), &Value::Null));
         assert!(trio.node(id).metric("banyan_certificate_end_seconds").is_some_and(|end| end > 1.7e9));
         // I-39: the shared keys appear in clear neither in the log nor on disk.
-        let secret =
-            |text: &[u8]| text.windows(11).any(|part| part == b"PRIVATE KEY" || part == b"\"key_pkcs8\"");
+        let secret = |text: &[u8]| {
+            ["PRIVATE KEY", "\"key_pkcs8\""].iter().any(|it| memmem::find(text, it.as_bytes()).is_some())
+        };
         assert!(!secret(trio.node(id).log().as_bytes()));
         assert!(!files(&trio.node(id).data_dir()).iter().any(|file| secret(file)), "keys are kept encrypted");
     }
