@@ -10,10 +10,10 @@ use crate::output;
 /// a call up takes 1 ms, which is nothing beside that.
 const CALLS_PER_CORE: u64 = 1_000;
 
-/// The same for calls that the process relays, with SRTP on both legs.
+/// Calls that the process relays in a third of a core's time, with SRTP on both legs.
 const RELAYED_PER_CORE: u64 = 333;
 
-/// The same for calls with G.722 or Opus.
+/// Calls with G.722 or Opus that a core carries.
 const TRANSCODED_PER_CORE: u64 = node::relay::COSTLY_PER_THREAD as u64;
 
 /// A recording on its way to the storage, and as WAV: two channels of 16 bits at 8 kHz.
