@@ -118,8 +118,9 @@ fn t21_a_stranger_and_an_id_that_is_taken_are_told_apart() {
 fn t21_a_living_node_that_is_needed_is_not_removed() {
     let mut cluster = trio();
     cluster.node_mut(2).kill();
-    wait::until("it is held dead", PATIENCE, || cluster.row(1, 2)["state"] == "dead");
     for of in [1, 3] {
+        // Each node answers from the state that it has applied.
+        wait::until("it is held dead", PATIENCE, || cluster.row(of, 2)["state"] == "dead");
         for how in [&["remove", "3"][..], &["remove", "3", "--force"]] {
             let (code, words) = cluster.order(of, how);
             assert!(code == 1 && words.contains("node 3 is needed"), "{code} {words}");
