@@ -11,7 +11,7 @@ use tests::wait;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The TTL of the address of `move`.
-const TTL: Duration = Duration::from_secs(3);
+const TTL: Duration = Duration::from_secs(6);
 
 fn peer(node: &Node, number: u8) -> SocketAddr {
     (node.place().address(number), 5080).into()
@@ -80,7 +80,8 @@ fn call(node: &Node, calls: u32, number: &str) {
 #[test]
 fn fr30_a_call_goes_where_dns_says_and_past_hosts_that_are_dead() {
     let (node, mut server) = asking(|node| zone(node, HOSTS[0]));
-    node.apply(&resources(&node));
+    // A target's name is resolved from the moment that it is applied, so `move` comes when its TTL is to begin.
+    node.apply(&resources(&node).replace("move.carrier.test", "a.carrier.test"));
     let mut hosts: Vec<Running> =
         HOSTS.map(|host| Sipp::callee(node.dir(), "uas", peer(&node, host), Transport::Udp).start()).into();
 
@@ -96,11 +97,13 @@ fn fr30_a_call_goes_where_dns_says_and_past_hosts_that_are_dead() {
     assert_eq!(tried("4920001"), vec![vec![408, 200]; 3], "the dead host, then the next");
 
     // The name is resolved again only after its TTL; without a server the last answer stays in use.
+    let unknown = wait::now();
+    node.apply(&resources(&node));
     call(&node, 1, "+4930001");
     let asked = wait::now();
     server.say(&zone(&node, HOSTS[2]));
     call(&node, 1, "+4930001");
-    assert!(asked.elapsed() < TTL, "the machine was too slow for this test");
+    assert!(unknown.elapsed() < TTL, "the machine was too slow for this test");
     wait::pass(TTL.saturating_sub(asked.elapsed()) + Duration::from_millis(300));
     call(&node, 1, "+4930001");
     server.stop();
