@@ -2,5 +2,5 @@ apiVersion: v2
 name: banyan
 description: A SIP trunk cluster whose calls survive their node
 type: application
-version: 0.1.0
-appVersion: "0.1.0"
+version: 0.4.0
+appVersion: "0.4.0"
