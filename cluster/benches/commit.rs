@@ -18,9 +18,9 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use call::{CallCommand, CallId};
 use cluster::{Applied, Batch, Cluster, Command, Config, Outcome, Seams, Urgency};
 use env::{BoxFuture, Clock, Entropy, Frames, LinkEvent, Peer, Purpose, Spawn, Task};
+use record::{CallCommand, CallId};
 use support::{admit, confirm, end, gateway, trunk};
 
 struct Real(Instant);
@@ -150,7 +150,7 @@ async fn open(directory: PathBuf, wires: Option<Wires>, node: u64, seen: Arc<Mut
         disk: Arc::new(disk::FileDisk::open(&directory).unwrap()),
         frames: wires.clone().map(|wires| Arc::new(Wired(node, wires)) as Arc<dyn Frames>),
     };
-    let mut config = Config::alone(call::NodeId(node), support::name(&format!("n{node}")));
+    let mut config = Config::alone(record::NodeId(node), support::name(&format!("n{node}")));
     if wires.is_some() {
         let at = std::net::SocketAddr::from(([127, 0, 0, 1], 7000));
         config.peers = (1..=3).map(|node| Peer { node, at }).collect();

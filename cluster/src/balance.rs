@@ -1,7 +1,7 @@
 //! A tenant's prepaid balance, its payments, and the commands that change it.
 
-use call::CallId;
 use machine::WallTime;
+use record::CallId;
 use serde::{Deserialize, Serialize};
 use trunk::{Money, Name, Sum};
 

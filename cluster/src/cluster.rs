@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use call::{Incarnation, NodeId};
 use env::{BoxFuture, Clock, Disk, Entropy, Frames, Peer, Purpose, Spawn, Task};
 use futures::future::Either;
 use machine::{ClusterTime, Instant, Rng};
+use record::{Incarnation, NodeId};
 use thiserror::Error;
 use tokio::sync::Notify;
 use trunk::{Kind, Name};

@@ -5,8 +5,8 @@
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 
-use call::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
 use machine::ClusterTime;
+use record::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use trunk::settings::PortRange;
@@ -311,7 +311,7 @@ pub enum Outcome {
     /// Of a `Boot`.
     Booted(Booted),
     /// Of a call's command.
-    Call(call::Outcome),
+    Call(record::Outcome),
     /// Of `PutResources`.
     Put(Result<Vec<Applied>, ApplyError>),
     /// Of `DeleteResource`.

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use call::NodeId;
 use machine::Instant;
 use machine::museum::planted;
+use record::NodeId;
 
 /// The detector's estimate of a node's liveness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

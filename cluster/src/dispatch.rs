@@ -4,8 +4,8 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use call::NodeId;
 use env::{Frames, LinkEvent, Purpose, Task};
+use record::NodeId;
 
 use crate::lease_service::LeaseService;
 use crate::outbox::Outbox;

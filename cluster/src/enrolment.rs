@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use call::{Epoch, HomeId, NodeId};
 use machine::{ClusterTime, WallTime};
+use record::{Epoch, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{Name, SipTarget, Transport};
 

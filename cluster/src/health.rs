@@ -1,7 +1,7 @@
 //! The targets that are down, as reported by the nodes that probe them with OPTIONS.
 
-use call::{Epoch, HomeId, NodeId};
 use machine::WallTime;
+use record::{Epoch, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::SipTarget;
 

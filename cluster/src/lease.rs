@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use call::{Incarnation, NodeId};
 use machine::Instant;
 use machine::museum::planted;
+use record::{Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::command::Command;

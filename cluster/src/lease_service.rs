@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use call::{Incarnation, NodeId};
 use machine::Instant;
+use record::{Incarnation, NodeId};
 
 use crate::cluster::Seams;
 use crate::command::{Command, Outcome};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use call::CallId;
+use record::CallId;
 use trunk::{Kind, Name, Resource};
 
 use crate::access::{AccessOrder, Deed, Edit, Token};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::NodeId;
 use env::Task;
 use machine::ClusterTime;
+use record::NodeId;
 
 use crate::cluster::Seams;
 use crate::command::{Batch, Stamped};
@@ -96,7 +96,7 @@ impl Outbox {
     }
 
     /// A batch of this node's did not reach the log.
-    pub(crate) fn refused(&self, incarnation: call::Incarnation, seq: u64) {
+    pub(crate) fn refused(&self, incarnation: record::Incarnation, seq: u64) {
         self.proposer.refused(incarnation, seq, self.seams.clock.now() + REFUSED);
     }
 

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use call::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
 use env::Clock;
 use futures::channel::oneshot;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
+use record::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
 use tokio::sync::Notify;
 
 use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict};

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use call::{Flow, HomeId, NodeId};
 use machine::{ClusterTime, WallTime};
+use record::{Flow, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{Host, Name, SipTarget, Transport};
 

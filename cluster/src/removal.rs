@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use call::NodeId;
+use record::NodeId;
 use thiserror::Error;
 
 use crate::cluster::{OpenError, Seams};

@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use call::{CallRecord, NodeId};
 use env::{Chunks, Clock};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
+use record::{CallRecord, NodeId};
 
 use crate::command::{Batch, Command, Outcome, Stamped, Verdict};
 use crate::marks::{Mark, Marks};

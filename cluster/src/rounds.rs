@@ -143,8 +143,8 @@ const PATIENCE: Duration = Duration::from_millis(10);
 
 #[cfg(test)]
 mod tests {
-    use call::{Incarnation, NodeId};
     use machine::ClusterTime;
+    use record::{Incarnation, NodeId};
 
     use super::*;
 

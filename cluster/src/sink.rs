@@ -1,7 +1,7 @@
 //! The delivery progress of sinks, as reported by the delivering node.
 
-use call::NodeId;
 use machine::WallTime;
+use record::NodeId;
 use serde::{Deserialize, Serialize};
 use trunk::Name;
 

@@ -14,7 +14,7 @@ const LAYERS: &[(u8, &[&str])] = &[
     (0, &["machine", "env", "syscall"]),
     (1, &["auth", "codec", "passport", "sip", "sdp"]),
     (2, &["transaction", "dialog", "media", "trunk", "peer"]),
-    (3, &["call"]),
+    (3, &["record", "call"]),
     (4, &["attachments", "cluster", "ebpf", "transport", "config", "import", "trace"]),
     (5, &["node"]),
     (6, &["acme", "api", "sinks", "simulation"]),
@@ -25,6 +25,8 @@ const LAYERS: &[(u8, &[&str])] = &[
 const SAME_LAYER: &[(&str, &str)] = &[
     // Seams speak of instants.
     ("env", "machine"),
+    // The stored types are a separate crate so that `cluster` does not depend on the call's logic.
+    ("call", "record"),
 ];
 
 /// Crates of layers 0 to 3 that touch nothing: no sockets, files, threads, clocks, chance, locks, async.
@@ -40,6 +42,7 @@ const PURE: &[&str] = &[
     "dialog",
     "media",
     "trunk",
+    "record",
     "call",
 ];
 
@@ -85,6 +88,7 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("dialog", &["ingress", "egress", "Leg", "leg"]),
     ("transaction", &["Dialog", "dialog"]),
     ("trunk", &["leader", "Leader", "raft"]),
+    ("record", &["replica", "replicated", "raft", "quorum", "cluster"]),
     ("call", &["replica", "replicated", "raft", "quorum", "cluster"]),
 ];
 
@@ -270,6 +274,14 @@ fn cluster_never_parses_sip() {
     let members = manifest::members();
     let cluster = members.iter().find(|member| member.name == "cluster").expect("cluster is a member");
     assert!(!cluster.dependencies.iter().any(|used| used == "sip"));
+}
+
+/// Otherwise every edit of the call would rebuild Raft.
+#[test]
+fn cluster_does_not_depend_on_call() {
+    let members = manifest::members();
+    let cluster = members.iter().find(|member| member.name == "cluster").expect("cluster is a member");
+    assert!(!cluster.dependencies.iter().chain(&cluster.for_tests).any(|used| used == "call"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use call::NodeId;
+use record::NodeId;
 
 use super::Cluster;
 use crate::projection::{
@@ -18,7 +18,7 @@ impl Cluster {
     /// Gives the CDRs that the state still holds.
     pub(super) fn unwritten(&self) -> Unwritten {
         let replica = self.shared.replica.clone();
-        let waiting = move |from: u64| -> Vec<(u64, Arc<call::Cdr>)> {
+        let waiting = move |from: u64| -> Vec<(u64, Arc<record::Cdr>)> {
             let some = |state: &crate::State| {
                 let cdrs = state.cdrs_from(from).take(WAITING_MAX);
                 cdrs.map(|(number, cdr)| (number, cdr.clone())).collect()

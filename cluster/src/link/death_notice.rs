@@ -2,7 +2,7 @@
 //! outsider can't evict a node. A replay has no effect: the notice names one incarnation, and incarnations are never
 //! reused.
 
-use call::{Incarnation, NodeId};
+use record::{Incarnation, NodeId};
 use ring::hmac;
 
 /// A notice that an incarnation of a node has ended and that its floating addresses are removed.

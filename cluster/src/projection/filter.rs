@@ -297,7 +297,7 @@ fn dialled(text: &str) -> Option<String> {
 /// Whether the caller of a record with these fields withholds its number from the record's tenant. Older records
 /// indicate it in `from` only.
 pub fn is_withheld(direction: &str, from: &str, presented: &str) -> bool {
-    direction != "out" && [from, presented].iter().any(|it| it.eq_ignore_ascii_case(call::Facts::WITHHELD))
+    direction != "out" && [from, presented].iter().any(|it| it.eq_ignore_ascii_case(record::Facts::WITHHELD))
 }
 
 /// Whether two texts name one number, each in any usual spelling.

@@ -1,7 +1,7 @@
 //! A CDR as a line of JSON, with the contract's names. What does not exist yet is null.
 
-use call::{Cdr, HangupBy, LegQuality};
 use machine::WallTime;
+use record::{Cdr, HangupBy, LegQuality};
 use serde::{Serialize, Serializer};
 use trunk::Word as _;
 

@@ -18,7 +18,6 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use call::Cdr;
 use env::{Disk, DiskOp, Lane};
 pub use filter::{CdrFilter, is_same_number, is_withheld};
 use gaps::Gaps;
@@ -28,6 +27,7 @@ use index::Index;
 pub use keep::Retention;
 use machine::Instant;
 use machine::museum::planted;
+use record::Cdr;
 pub use search::{CdrSearch, Unwritten};
 use serde_json::Value;
 use thiserror::Error;

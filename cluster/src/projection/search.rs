@@ -4,8 +4,8 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::{Arc, PoisonError};
 
-use call::Cdr;
 use env::Disk;
+use record::Cdr;
 
 use super::filter::Wanted;
 use super::{CdrFilter, File, Part, Projection, ProjectionError, line, reader, whole_number};

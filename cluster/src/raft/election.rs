@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use ::machine::museum::planted;
 use ::machine::{Instant, Rng};
-use call::NodeId;
 use env::Purpose;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::VoteRequest;
 use openraft::type_config::TypeConfigExt as _;
+use record::NodeId;
 
 use super::election_timer::ElectionTimer;
 use super::frame::{Answer, Request};

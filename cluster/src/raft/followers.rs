@@ -11,10 +11,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use call::NodeId;
 use futures::task::AtomicWaker;
 use machine::Instant;
 use machine::museum::planted;
+use record::NodeId;
 
 use super::frame::Ticket;
 

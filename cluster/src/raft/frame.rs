@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use call::Incarnation;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use record::Incarnation;
 use serde::{Deserialize, Serialize};
 
 use super::members::{Change, ChangeError};

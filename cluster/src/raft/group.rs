@@ -7,7 +7,6 @@ use std::task::Context;
 use std::time::Duration;
 
 use ::machine::museum::planted;
-use call::NodeId;
 use env::Purpose;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -16,6 +15,7 @@ use openraft::metrics::RaftServerMetrics;
 use openraft::raft::{AppendEntriesRequest, ClientWriteResult, TransferLeaderRequest, VoteRequest};
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Config, ServerState};
+use record::NodeId;
 
 use super::exchange::Exchange;
 use super::frame::{Answer, Frame, Request};

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
-use call::NodeId;
 use env::Purpose;
 use futures::channel::oneshot;
 use futures::future::{Either, select};
@@ -14,6 +13,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::type_config::TypeConfigExt;
 use openraft::{ChangeMembers, RaftMetrics, ServerState};
+use record::NodeId;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 

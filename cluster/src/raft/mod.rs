@@ -31,9 +31,9 @@ use std::time::Duration;
 
 use ::machine::Instant;
 use ::machine::museum::planted;
-use call::{Incarnation, NodeId};
 use env::{Disk, Peer, Purpose};
 use openraft::async_runtime::WatchReceiver;
+use record::{Incarnation, NodeId};
 
 use openraft::type_config::TypeConfigExt;
 

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use ::machine::Instant;
 use ::machine::museum::planted;
-use call::NodeId;
 use env::{Disk, DiskOp, Lane, Peer, Purpose};
 use futures::future::join_all;
 use openraft::type_config::TypeConfigExt;
+use record::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::frame::{Answer, Request};

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use call::NodeId;
 use env::{Disk, DiskOp, Frames, Lane, LinkEvent, Peer, Purpose};
 use futures::future::join_all;
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::StoredMembershipOf;
 use openraft::{EntryPayload, Membership};
+use record::NodeId;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 

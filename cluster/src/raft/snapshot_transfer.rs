@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use call::NodeId;
 use env::{Disk, DiskOp, Lane, Purpose, Spawn};
 use futures::channel::oneshot;
 use openraft::raft::SnapshotResponse;
 use openraft::storage::Snapshot;
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, VoteOf};
+use record::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::exchange::Exchange;

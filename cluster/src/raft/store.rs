@@ -7,12 +7,12 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ::machine::museum::planted;
-use call::NodeId;
 use futures::channel::oneshot;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::type_config::alias::{EntryOf, LogIdOf, VoteOf};
 use openraft::{EntryPayload, OptionalSend};
+use record::NodeId;
 
 use super::types::{Entry, Place, TypeConfig, from_position, from_vote, to_position, to_vote};
 use crate::codec;

@@ -33,7 +33,7 @@ enum Presence {
 }
 
 fn presence(now: ClusterTime, state: &State, id: u64) -> Presence {
-    match state.node(call::NodeId(id)) {
+    match state.node(record::NodeId(id)) {
         Some(node) if node.alive => Presence::There,
         Some(node) if now >= ClusterTime(node.since.0 + GONE_MS) => Presence::Gone,
         Some(_) | None => Presence::Away,

@@ -11,10 +11,10 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use ::machine::museum::planted;
-use call::NodeId;
 use env::{Disk, DiskOp, Lane, Purpose};
 use futures::future::join_all;
 use openraft::type_config::TypeConfigExt;
+use record::NodeId;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 

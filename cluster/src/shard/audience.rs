@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
-use call::CallRecord;
+use record::CallRecord;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 

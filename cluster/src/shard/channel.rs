@@ -4,9 +4,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use call::{CallId, CallRecord, Cdr, Epoch, HomeId, NodeId};
 use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
+use record::{CallId, CallRecord, Cdr, Epoch, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::Scope;
 

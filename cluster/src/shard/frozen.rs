@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::{CallId, CallRecord, Epoch, HomeId, NodeId};
 use machine::Instant;
+use record::{CallId, CallRecord, Epoch, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::ShardId;

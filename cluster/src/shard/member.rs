@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 
-use call::{CallId, CallRecord, Incarnation, NodeId};
 use env::{Chunks, Task};
 use futures::StreamExt as _;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use machine::Instant;
 use machine::museum::planted;
+use record::{CallId, CallRecord, Incarnation, NodeId};
 
 use super::files::Files;
 use super::{Audience, BATCH_INTERVAL, MainGroup, ShardCommand, ShardId, ShardState};

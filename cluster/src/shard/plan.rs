@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use call::NodeId;
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::NodeId;
 use trunk::Name;
 
 use super::{ShardCommand, ShardId};

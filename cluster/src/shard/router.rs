@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use call::{Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Ports};
 use machine::Instant;
 use machine::museum::planted;
+use record::{Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Ports};
 
 use super::member::Member;
 use super::takeover::Takeover;
@@ -151,7 +151,7 @@ impl Router {
         key: Key,
         command: &CallCommand,
         outcome: Outcome,
-    ) -> Option<call::Outcome> {
+    ) -> Option<record::Outcome> {
         let way = self.ways.get_mut(&key).filter(|way| way.group == by && way.sent > 0)?;
         way.sent -= 1;
         way.is_blocked &= way.sent > 0;
@@ -167,7 +167,7 @@ impl Router {
             }
             return None;
         };
-        let is_stale = outcome == call::Outcome::Stale;
+        let is_stale = outcome == record::Outcome::Stale;
         if let Some(member) = member.filter(|_| way.sent == 0 && (is_stale || is_end(command))) {
             way.group = ShardId::MAIN;
             if way.is_pressing {
@@ -178,7 +178,7 @@ impl Router {
             |state: &State| state.holds(self.main.config.node, key.0, key.1) && state.call(key.2).is_none();
         if is_stale && way.is_rescued && self.main.replica.read(holds) {
             // Its shard had applied the End, and the main group received that event first.
-            outcome = call::Outcome::Done;
+            outcome = record::Outcome::Done;
         }
         self.resume(key);
         Some(outcome)

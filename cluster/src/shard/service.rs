@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use call::{CallCommand, CallId, CallRecord, Epoch, HomeId, Incarnation, NodeId, Ports};
 use env::Task;
 use machine::Instant;
 use machine::museum::planted;
+use record::{CallCommand, CallId, CallRecord, Epoch, HomeId, Incarnation, NodeId, Ports};
 
 use super::channel::RECORDS_MAX;
 use super::frozen::{FrozenCalls, FrozenRange, RESPONSE_RECORDS_MAX};

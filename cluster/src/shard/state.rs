@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use call::{
-    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId, Incarnation, NodeId, Phase,
-};
 use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::{
+    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId, Incarnation, NodeId, Phase,
+};
 use serde::{Deserialize, Serialize};
 use trunk::Scope;
 
@@ -116,7 +116,7 @@ impl ShardState {
         self.streams.insert(batch.node, (batch.incarnation, batch.seq));
         let outcome = |command: &Command| match command {
             Command::Call { home, epoch, .. } if self.fences.get(home).is_some_and(|fence| epoch < fence) => {
-                Outcome::Call(call::Outcome::Stale)
+                Outcome::Call(record::Outcome::Stale)
             }
             Command::Call { call, home, epoch, command: CallCommand::Admit(admit) } => {
                 self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit)
@@ -160,7 +160,7 @@ impl ShardState {
         }
         self.keep(Arc::new(CallRecord::admitted(id, home.0, home.1, admit.clone(), 0, self.time)));
         self.post.write(ShardEvent::Admitted(admitted));
-        Outcome::Call(call::Outcome::Target(0))
+        Outcome::Call(record::Outcome::Target(0))
     }
 
     fn change(
@@ -170,14 +170,14 @@ impl ShardState {
         change: &Change,
         ended: &mut Vec<Arc<CallRecord>>,
     ) -> Outcome {
-        let Some(record) = self.calls.get_mut(&id) else { return Outcome::Call(call::Outcome::Stale) };
+        let Some(record) = self.calls.get_mut(&id) else { return Outcome::Call(record::Outcome::Stale) };
         if !may_apply_alone(record, change) {
             return Outcome::Elsewhere;
         }
         match change {
             Change::Attempt(attempt) => {
                 Arc::make_mut(record).apply(change, Some(attempt.from_target), self.time);
-                return Outcome::Call(call::Outcome::Target(attempt.from_target));
+                return Outcome::Call(record::Outcome::Target(attempt.from_target));
             }
             Change::End(end) => {
                 let refused = matches!(record.phase, Phase::Ringing { .. }).then_some(end.status);
@@ -195,7 +195,7 @@ impl ShardState {
                 }
             }
         }
-        Outcome::Call(call::Outcome::Done)
+        Outcome::Call(record::Outcome::Done)
     }
 
     fn obey(&mut self, order: &Order) {
@@ -325,7 +325,7 @@ fn takes_nothing_new(record: &CallRecord, attempt: &Attempt) -> bool {
     matches!(record.phase, Phase::Ringing { .. })
         && record.attempts.last().is_some_and(|last| last.party == target.party)
         && target.forwarded.is_none()
-        && call::slots_for(&admit.plan, attempt.from_target) == record.slots
+        && record::slots_for(&admit.plan, attempt.from_target) == record.slots
 }
 
 const MAGIC: [u8; 8] = *b"BANYANSH";

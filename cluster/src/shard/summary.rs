@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::{Admit, CallId, CallRecord, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, Refuse};
 use machine::WallTime;
+use record::{Admit, CallId, CallRecord, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, Refuse};
 use serde::{Deserialize, Serialize};
 use trunk::{Direction, Name, Party, Scope, Slot};
 
@@ -117,7 +117,7 @@ impl Admitted {
             to: admit.facts.to.clone(),
             started_at: admit.started_at,
             answered_at: None,
-            slots: call::slots_for(&admit.plan, 0),
+            slots: record::slots_for(&admit.plan, 0),
             ports: admit.ports.clone(),
         };
         Some(Admitted { summary: Arc::new(summary), windows: admit.plan.windows.clone(), proof: admit.proof })

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::{CallId, CallRecord, Epoch, HomeId, NodeId};
 use machine::Instant;
 use machine::museum::planted;
+use record::{CallId, CallRecord, Epoch, HomeId, NodeId};
 
 use super::channel::RECORDS_MAX;
 use super::frozen::{FrozenCalls, FrozenRange, Reading};

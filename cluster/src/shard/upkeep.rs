@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use call::{Incarnation, NodeId};
 use machine::Instant;
 use machine::museum::planted;
+use record::{Incarnation, NodeId};
 
 use super::channel::RECORDS_MAX;
 use super::elector::{Elector, Sight};

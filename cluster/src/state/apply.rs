@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use call::Cdr;
 use machine::museum::planted;
+use record::Cdr;
 use serde::Serialize;
 use trunk::{Kind, Name, Resource, Resources};
 

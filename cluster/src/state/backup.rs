@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::HomeId;
+use record::HomeId;
 use serde::{Deserialize, Serialize};
 use trunk::{Kind, Name, Resources, Row, Word};
 

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::{CallId, Cdr, Limited, LimitedBy};
 use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
+use record::{CallId, Cdr, Limited, LimitedBy};
 use serde::{Deserialize, Serialize};
 use trunk::{Charged, Covered, Money, Name, Rated, Resources, Scope, Sum, Tariff, Tenant};
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use call::Cdr;
 use imbl::{OrdMap, Vector};
 use machine::WallTime;
+use record::Cdr;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Resources};
 

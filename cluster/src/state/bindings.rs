@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::NodeId;
 use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::NodeId;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, SipTarget, Trunk};
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use call::HomeId;
+use record::HomeId;
 use trunk::Name;
 
 use super::LiveCall;

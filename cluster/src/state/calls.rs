@@ -3,9 +3,9 @@
 use super::queues::Queues;
 use std::sync::Arc;
 
-use call::{CallId, CallRecord};
 use imbl::OrdMap;
 use machine::WallTime;
+use record::{CallId, CallRecord};
 use trunk::{Name, SmolStr};
 
 use super::{LiveCall, LiveCallCounts, LiveCalls, digest};

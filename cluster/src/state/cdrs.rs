@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::Cdr;
+use record::Cdr;
 use trunk::Price;
 
 /// CDRs by number, counted from 1 over the life of the cluster.

@@ -1,7 +1,7 @@
 //! A digest of the state that is kept up to date as it changes: the sum of one digest per key, so that the
 //! order of changes does not matter and each costs the same however large the state is.
 
-use call::{CallRecord, Count, HomeId, NodeId, Phase, Side};
+use record::{CallRecord, Count, HomeId, NodeId, Phase, Side};
 use serde::Serialize;
 
 use super::{Home, Node};

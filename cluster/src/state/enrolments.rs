@@ -7,9 +7,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use call::{HomeId, NodeId};
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::{HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{Gateway, Name, Resources, SipTarget};
 

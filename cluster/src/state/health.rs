@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use call::{HomeId, NodeId};
+use record::{HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{Probed, SipTarget};
 

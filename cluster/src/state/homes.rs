@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
 
-use call::{Epoch, HomeId, NodeId};
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::{Epoch, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use trunk::Name;

@@ -4,10 +4,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use call::{CallId, InviteKey, Limited, Outcome};
 use imbl::OrdMap;
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::{CallId, InviteKey, Limited, Outcome};
 use serde::{Deserialize, Serialize};
 
 /// The admission decision for an INVITE.
@@ -120,7 +120,7 @@ const LINGER: Duration = Duration::from_secs(32);
 
 #[cfg(test)]
 mod tests {
-    use call::Incarnation;
+    use record::Incarnation;
 
     use super::*;
 

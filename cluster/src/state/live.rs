@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use call::{CallId, CallRecord, HomeId, Phase};
 use imbl::OrdMap;
 use machine::WallTime;
+use record::{CallId, CallRecord, HomeId, Phase};
 use trunk::{Direction, Name, Party, Slot};
 
 use crate::shard::CallSummary;

@@ -40,8 +40,8 @@ mod windows;
 
 use std::sync::Arc;
 
-use call::{CallId, CallRecord, Cdr, Epoch, HomeId, InviteKey, NodeId};
 use machine::ClusterTime;
+use record::{CallId, CallRecord, Cdr, Epoch, HomeId, InviteKey, NodeId};
 use trunk::{Name, Resources, Scope, Side};
 
 use crate::access::{Deed, Token};
@@ -285,7 +285,7 @@ impl State {
     /// The call that this INVITE, or the one that this CANCEL is for, began.
     pub fn call_of(&self, key: &InviteKey) -> Option<CallId> {
         match self.known(key)? {
-            call::Outcome::Duplicate(call) => Some(call),
+            record::Outcome::Duplicate(call) => Some(call),
             _ => None,
         }
     }
@@ -315,11 +315,11 @@ impl State {
 
     /// Whether this exact INVITE was already admitted or refused.
     pub fn has_decided(&self, key: &InviteKey) -> bool {
-        self.known(key).is_some_and(|it| it != call::Outcome::Merged)
+        self.known(key).is_some_and(|it| it != record::Outcome::Merged)
     }
 
     /// The outcome for an INVITE that was already decided.
-    fn known(&self, key: &InviteKey) -> Option<call::Outcome> {
+    fn known(&self, key: &InviteKey) -> Option<record::Outcome> {
         self.invites.known(key, self.hunts())
     }
 
@@ -366,7 +366,7 @@ impl State {
     }
 
     /// Which limit leaves the least money for a call that has a reservation.
-    pub fn money_limit(&self, call: CallId) -> call::LimitedBy {
+    pub fn money_limit(&self, call: CallId) -> record::LimitedBy {
         self.balances.limit_of(call, &self.resources)
     }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use call::{HomeId, Incarnation, NodeId};
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::{HomeId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::Name;
 

@@ -1,8 +1,8 @@
 //! The rates of answered calls whose tariff has changed since. A call is priced by the rate in force at its answer, so a
 //! change sets the old rates aside for each call that it would affect. Other calls have no entry.
 
-use call::CallId;
 use imbl::OrdMap;
+use record::CallId;
 use serde::{Deserialize, Serialize};
 use trunk::{Party, Resources, Scope, Tariff};
 

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use call::{CallId, Epoch, HomeId, NodeId};
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::{CallId, Epoch, HomeId, NodeId};
 use trunk::Name;
 
 use super::digest::Mixer;

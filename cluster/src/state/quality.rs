@@ -7,9 +7,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::{AttemptResult, CallRecord, Cdr, End, GatewayAttempt, HangupBy, NodeId};
 use imbl::OrdMap;
 use machine::ClusterTime;
+use record::{AttemptResult, CallRecord, Cdr, End, GatewayAttempt, HangupBy, NodeId};
 use trunk::{Evidence, Name, Party, Resources};
 
 use super::State;

@@ -2,9 +2,9 @@
 
 use std::ops::Bound;
 
-use call::{CallId, CallRecord};
 use imbl::OrdMap;
 use machine::ClusterTime;
+use record::{CallId, CallRecord};
 use trunk::Scope;
 
 /// A caller's rank: when it joined, then its id.

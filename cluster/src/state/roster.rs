@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use call::{HomeId, Incarnation, NodeId};
+use record::{HomeId, Incarnation, NodeId};
 
 use super::{Home, Node, digest};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use call::NodeId;
+use record::NodeId;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Resources, Start};
 

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use call::CallId;
 use imbl::OrdSet;
 use machine::museum::planted;
+use record::CallId;
 use trunk::{Resources, Scope, Side, Slot};
 
 use super::digest::Mixer;

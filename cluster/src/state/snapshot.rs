@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use call::{CallId, CallRecord, Cdr, HomeId, Incarnation, InviteKey, Mark, NodeId};
 use machine::ClusterTime;
+use record::{CallId, CallRecord, Cdr, HomeId, Incarnation, InviteKey, Mark, NodeId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use trunk::{Draft, Kind, Name, Resource, Resources, Row, Word};

@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::{Incarnation, NodeId};
 use imbl::{OrdSet, Vector};
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::{Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{ApplyError, Draft, Kind, Name, Resource, Resources, Row, Word};
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use call::{
+use machine::museum::planted;
+use record::{
     Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, End, Epoch, HomeId, Limited, LimitedBy,
     NodeId, Phase, Refuse,
 };
-use machine::museum::planted;
 use trunk::{Direction, Forwarded, Name, Rated, Scope, Side, Slot, Target};
 
 use super::shards::{Escrow, Ledger, borrower};
@@ -42,7 +42,7 @@ impl Step<'_> {
                 let Ok(target) = self.decide(admit, Grants::AreBack) else { return waits };
                 let chosen = admit.plan.targets.get(usize::from(target));
                 let forwarders = forwarders(admit, target);
-                let slots = call::slots_for(&admit.plan, target);
+                let slots = record::slots_for(&admit.plan, target);
                 let tokens = tokens_for(&slots, admit.plan.windows.iter().chain(&forwarders));
                 let waits = waits | chosen.is_some_and(|it| self.recalls_money_for(admit, it));
                 let call = admit.facts.rated(admit.plan.direction, admit.started_at);
@@ -61,7 +61,7 @@ impl Step<'_> {
         let record = self.state.calls.records().get(&self.call).filter(|it| !it.admit.emergency)?.clone();
         let admit = attempt.admit(&record.admit);
         let at = self.first_free(&admit, attempt.from_target, Some(&record), Grants::AreBack).ok()?;
-        let (target, wanted) = (admit.plan.targets.get(usize::from(at))?, call::slots_for(&admit.plan, at));
+        let (target, wanted) = (admit.plan.targets.get(usize::from(at))?, record::slots_for(&admit.plan, at));
         let tokens =
             tokens_for(wanted.iter().filter(|it| !record.slots.contains(it)), record.uncounted(target));
         let is_short = self.recalls_money_for(&admit, target);
@@ -91,13 +91,13 @@ impl Step<'_> {
     }
 
     /// Decides it.
-    pub(super) fn run(&mut self, epoch: Epoch, command: &CallCommand) -> call::Outcome {
+    pub(super) fn run(&mut self, epoch: Epoch, command: &CallCommand) -> record::Outcome {
         let mut holds = self.state.holds(self.node, self.home, epoch);
         if planted("epoch-unchecked") {
             holds = true;
         }
         if !holds {
-            return call::Outcome::Stale;
+            return record::Outcome::Stale;
         }
         match command {
             CallCommand::Admit(admit) => self.admit(epoch, admit),
@@ -106,12 +106,12 @@ impl Step<'_> {
         }
     }
 
-    fn admit(&mut self, epoch: Epoch, admit: &Arc<Admit>) -> call::Outcome {
+    fn admit(&mut self, epoch: Epoch, admit: &Arc<Admit>) -> record::Outcome {
         if self.state.calls.summaries().contains_key(&self.call) {
             // Its shard has admitted it, but its node has not received that outcome.
             let record = CallRecord::admitted(self.call, self.home, epoch, admit.clone(), 0, self.state.time);
             Ledger { state: self.state, deltas: self.deltas }.take_over(Arc::new(record));
-            return call::Outcome::Target(0);
+            return record::Outcome::Target(0);
         }
         let mut known = self.state.known(&admit.key);
         if planted("copy-admitted") {
@@ -121,7 +121,7 @@ impl Step<'_> {
             return known;
         }
         if self.state.calls.records().contains_key(&self.call) {
-            return call::Outcome::Duplicate(self.call);
+            return record::Outcome::Duplicate(self.call);
         }
         let replayed = admit.proof.as_ref().is_some_and(|proof| !self.state.take_proof(proof));
         // An emergency call is put through (I-27), perhaps long before it could be recorded.
@@ -133,7 +133,7 @@ impl Step<'_> {
             if may_be_repeated {
                 self.state.invites.challenge(&admit.key, self.call, self.state.time);
             }
-            return call::Outcome::Replayed;
+            return record::Outcome::Replayed;
         }
         let decided = self.decide(admit, Grants::Count).and_then(|target| {
             self.set_aside(admit)?;
@@ -146,7 +146,7 @@ impl Step<'_> {
                 self.state.keep_cdr(Arc::new(cdr), self.deltas);
                 self.state.invites.decide(&admit.key, self.call, Some(limited.clone()));
                 self.state.invites.finish(&admit.key, None, self.state.time);
-                return call::Outcome::Limited(limited);
+                return record::Outcome::Limited(limited);
             }
         };
         if !admit.emergency {
@@ -163,7 +163,7 @@ impl Step<'_> {
         self.deltas.push(Delta::Call(record.clone()));
         self.state.calls.insert(record);
         Escrow { state: self.state, deltas: self.deltas }.grant_quota_for(self.node, admit);
-        call::Outcome::Target(target)
+        record::Outcome::Target(target)
     }
 
     /// Whether an unresponsive shard may have admitted this same INVITE for the home's previous holder. The caller now
@@ -252,7 +252,7 @@ impl Step<'_> {
         let mut first = None;
         for (at, target) in admit.plan.targets.iter().enumerate().skip(usize::from(from)) {
             let Ok(at) = u16::try_from(at) else { break };
-            let wanted = call::slots_for(&admit.plan, at);
+            let wanted = record::slots_for(&admit.plan, at);
             let full = self.state.slots.first_full(&self.state.resources, &wanted, held, |scope| {
                 self.lent(scope, grants) + self.kept(scope, record)
             });
@@ -260,7 +260,8 @@ impl Step<'_> {
             // A call that a trunk forwards counts in its windows, too.
             let attempts = record.map_or(&[][..], |record| &record.attempts);
             let forwards = || {
-                call::uncounted(&admit.plan, attempts, target).find_map(|name| self.window_full(name, grants))
+                record::uncounted(&admit.plan, attempts, target)
+                    .find_map(|name| self.window_full(name, grants))
             };
             match full.or_else(forwards) {
                 _ if is_exempt(admit) => return Ok(at),
@@ -281,7 +282,7 @@ impl Step<'_> {
         }))
     }
 
-    fn refuse(&mut self, refuse: &Refuse) -> call::Outcome {
+    fn refuse(&mut self, refuse: &Refuse) -> record::Outcome {
         if self.state.known(&refuse.key).is_none() {
             // Used or not, it is refused; but it proves nothing a second time.
             let _ = refuse.proof.as_ref().is_none_or(|proof| self.state.take_proof(proof));
@@ -289,14 +290,14 @@ impl Step<'_> {
             self.state.invites.decide(&refuse.key, self.call, None);
             self.state.invites.finish(&refuse.key, Some(refuse.status), self.state.time);
         }
-        call::Outcome::Done
+        record::Outcome::Done
     }
 
-    fn change(&mut self, change: &Change) -> call::Outcome {
+    fn change(&mut self, change: &Change) -> record::Outcome {
         let Some(record) =
             self.state.calls.records().get(&self.call).filter(|record| record.home == self.home)
         else {
-            return call::Outcome::Stale;
+            return record::Outcome::Stale;
         };
         match change {
             Change::Attempt(attempt) => {
@@ -306,22 +307,22 @@ impl Step<'_> {
             Change::End(end) => {
                 let record = record.clone();
                 self.end(&record, end);
-                call::Outcome::Done
+                record::Outcome::Done
             }
             Change::Replace(replacement) => {
                 let released = record.slots_released_by(replacement.side, &replacement.transfers);
                 self.state.slots.release(self.call, &released);
                 self.update(change, None);
-                call::Outcome::Done
+                record::Outcome::Done
             }
             Change::Ivr(ivr) => {
                 let released = record.slots_released_in(ivr);
                 self.state.slots.release(self.call, &released);
                 self.update(change, None);
-                call::Outcome::Done
+                record::Outcome::Done
             }
-            Change::Proof(proof) if self.state.take_proof(proof) => call::Outcome::Done,
-            Change::Proof(_) => call::Outcome::Replayed,
+            Change::Proof(proof) if self.state.take_proof(proof) => record::Outcome::Done,
+            Change::Proof(_) => record::Outcome::Replayed,
             _ => {
                 self.update(change, None);
                 if matches!(change, Change::Confirm(_)) {
@@ -332,7 +333,7 @@ impl Step<'_> {
                         counter.count_confirmed(&record, self.node);
                     }
                 }
-                call::Outcome::Done
+                record::Outcome::Done
             }
         }
     }
@@ -349,9 +350,9 @@ impl Step<'_> {
         }
     }
 
-    fn attempt(&mut self, record: &CallRecord, attempt: &Attempt, change: &Change) -> call::Outcome {
+    fn attempt(&mut self, record: &CallRecord, attempt: &Attempt, change: &Change) -> record::Outcome {
         if matches!(record.phase, Phase::Answered { .. }) && record.ivr.is_none() {
-            return call::Outcome::Stale;
+            return record::Outcome::Stale;
         }
         let admit = attempt.admit(&record.admit);
         let free = self.first_free(&admit, attempt.from_target, Some(record), Grants::Count);
@@ -362,7 +363,7 @@ impl Step<'_> {
                 if self.state.hunts() {
                     self.update(change, None);
                 }
-                return call::Outcome::Limited(limited);
+                return record::Outcome::Limited(limited);
             }
         };
         let mut granted = admit.plan.targets.get(usize::from(target));
@@ -373,7 +374,7 @@ impl Step<'_> {
             self.state.count(&record.uncounted(granted).cloned().collect::<Vec<_>>());
         }
         // One atomic step: no other call can take the slot in between, and none is held twice.
-        let wanted = call::slots_for(&admit.plan, target);
+        let wanted = record::slots_for(&admit.plan, target);
         let mut given: Vec<Slot> =
             record.slots.iter().filter(|slot| !wanted.contains(slot)).cloned().collect();
         let taken: Vec<Slot> = wanted.into_iter().filter(|slot| !record.slots.contains(slot)).collect();
@@ -383,7 +384,7 @@ impl Step<'_> {
         self.state.slots.release(self.call, &given);
         self.state.slots.take(self.call, &taken);
         self.update(change, Some(target));
-        call::Outcome::Target(target)
+        record::Outcome::Target(target)
     }
 
     fn update(&mut self, change: &Change, granted: Option<u16>) {
@@ -452,7 +453,7 @@ impl Step<'_> {
 /// The trunks whose windows count a call that is admitted to this target, beside those of its plan.
 fn forwarders(admit: &Admit, target: u16) -> Vec<Name> {
     let target = admit.plan.targets.get(usize::from(target));
-    target.into_iter().flat_map(|it| call::uncounted(&admit.plan, &[], it)).cloned().collect()
+    target.into_iter().flat_map(|it| record::uncounted(&admit.plan, &[], it)).cloned().collect()
 }
 
 fn rated<'a>(admit: &'a Admit, by: &'a Forwarded) -> Rated<'a> {

@@ -6,9 +6,9 @@
 
 use std::collections::VecDeque;
 
-use call::LimitedBy;
 use imbl::OrdMap;
 use machine::ClusterTime;
+use record::LimitedBy;
 use serde::{Deserialize, Serialize};
 use trunk::settings::Limits;
 use trunk::{Name, Trunk};

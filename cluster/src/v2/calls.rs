@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use call::{
+use dialog::{LocalCseq, Peer, Provisionals, Role, Session};
+use machine::{ClusterTime, WallTime};
+use record::{
     AttemptEnd, Attestation, CallId, Epoch, Flow, HangupBy, HomeId, InviteKey, LegQuality, Mark, Moments,
     NodeId, Ports, Side, Verstat,
 };
-use dialog::{LocalCseq, Peer, Provisionals, Role, Session};
-use machine::{ClusterTime, WallTime};
 use serde::{Deserialize, Serialize};
 use trunk::settings::IdentityHeader;
 use trunk::{Direction, Host, Money, Name, Party, Slot, Transport};
@@ -22,20 +22,20 @@ unchanged! {
     Moments, NodeId, Party, Peer, Ports, Provisionals, Role, Session, Side, Slot, Verstat, auth::Use
 }
 
-frozen_enum! { CallCommand = call::CallCommand { Admit(it: Arc<Admit>), Refuse(it: Box<Refuse>), Change(it: Change) } }
+frozen_enum! { CallCommand = record::CallCommand { Admit(it: Arc<Admit>), Refuse(it: Box<Refuse>), Change(it: Change) } }
 
-frozen_enum! { Change = call::Change {
+frozen_enum! { Change = record::Change {
     Attempt(it: Attempt), Progress(it: Box<Progress>), Cancel(at: WallTime), Confirm(it: Box<Confirm>),
     Acked(sdp: Option<Bytes>), Update(it: Box<Update>), Advance(side: Side, cseq: u32), End(it: Box<End>),
     Rehome(it: Box<Rehome>), Mark(it: Mark), Ivr(it: Box<IvrState>), Tagged(tag: String)
 } }
 
-frozen! { Admit = call::Admit {
+frozen! { Admit = record::Admit {
     ingress: Flow, invite: Bytes, key: InviteKey, seed: u64, party: Party, plan: Plan, caller: Caller, facts: Facts,
     emergency: bool, ports: Option<Ports>, started_at: WallTime, proof: Option<auth::Use>
 } }
 
-frozen! { Refuse = call::Refuse {
+frozen! { Refuse = record::Refuse {
     key: InviteKey, party: Party, tenant: Option<Name>, facts: Facts, status: u16, reason: String, started_at: WallTime,
     proof: Option<auth::Use>
 } }
@@ -58,22 +58,22 @@ frozen! { Caller = trunk::Caller {
     number: String, display: Option<String>, asserted: String, source: IdentityHeader, private: bool
 } + restricted_to }
 
-frozen! { Facts = call::Facts {
+frozen! { Facts = record::Facts {
     call_id: String, from: String, to: String, asserted: Option<String>, presented: Option<String>, diversion: Vec<String>,
     charge_number | details: Charged, tag | tag_answer: Tags, warnings: Vec<String>
 } + link, routing_number }
 
-frozen! { Details = call::Details {
+frozen! { Details = record::Details {
     cnam: Option<String>, isup_oli: Option<String>, jip: Option<String>, attestation: Option<Attestation>,
     verstat: Option<Verstat>
 } }
 
-frozen! { Attempt = call::Attempt {
+frozen! { Attempt = record::Attempt {
     number: u16, from_target: u16, ended: AttemptEnd, session_expires: Option<u32>, challenge: Option<Box<Challenged>>,
     onward: Vec<Target>
 } }
 
-frozen! { Challenged = call::Challenged {
+frozen! { Challenged = record::Challenged {
     by_proxy: bool, realm: String, nonce: String, algorithm: Option<String>, opaque: Option<String>, counts: bool, answers: u8
 } }
 
@@ -84,47 +84,47 @@ frozen! { DialogState = dialog::DialogState {
     min_se_s: u32, peer: Peer
 } }
 
-frozen! { Progress = call::Progress {
+frozen! { Progress = record::Progress {
     attempt: u16, dialog: DialogState, status: u16, rseq: Option<u32>, sdp: Option<Bytes>, at: WallTime
 } }
 
-frozen! { LegState = call::LegState {
+frozen! { LegState = record::LegState {
     dialog: DialogState, flow: Flow, local_sdp: Bytes, remote_sdp: Bytes, latched: Option<SocketAddr>,
     session_left_ms: Option<u32>
 } }
 
-frozen! { Confirm = call::Confirm {
+frozen! { Confirm = record::Confirm {
     attempt: u16, status: u16, ingress: LegState, egress: LegState, delayed_offer: bool, answered_at: WallTime
 } }
 
-frozen! { Update = call::Update { side: Side, leg: LegState, far: Option<LegState> } }
+frozen! { Update = record::Update { side: Side, leg: LegState, far: Option<LegState> } }
 
-frozen! { Rehome = call::Rehome { local: SocketAddr, ports: Option<Ports> } }
+frozen! { Rehome = record::Rehome { local: SocketAddr, ports: Option<Ports> } }
 
-frozen! { IvrState = call::IvrState {
+frozen! { IvrState = record::IvrState {
     flow: Name, owner: Name, step: u16, typed: String, tries: u8, flows: u8, connecting: bool, since: ClusterTime
 } + queue, without_flow }
 
-frozen! { End = call::End {
+frozen! { End = record::End {
     status: u16, reason: String, by: HangupBy, at: WallTime, ingress_quality: Option<LegQuality>,
     egress_quality: Option<LegQuality>, events: Vec<String>
 } }
 
-frozen! { CallRecord = call::CallRecord {
+frozen! { CallRecord = record::CallRecord {
     id: CallId, home: HomeId, epoch: Epoch, admit: Arc<Admit>, attempts: Vec<Tried>, attempt: u16,
     session_expires: Option<u32>, challenge: Option<Box<Challenged>>, slots: Vec<Slot>, ringing_at: Option<WallTime>,
-    phase: Phase, moments: Moments, marks: Apart<Vec<Mark>>, ivr: Apart<Option<Box<call::IvrState>>>
+    phase: Phase, moments: Moments, marks: Apart<Vec<Mark>>, ivr: Apart<Option<Box<record::IvrState>>>
 } + transfers, replaced_call_id, services }
 
-frozen! { Tried = call::Tried {
+frozen! { Tried = record::Tried {
     target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>
 } }
 
-frozen_enum! { Phase = call::Phase {
+frozen_enum! { Phase = record::Phase {
     Ringing { early: Vec<Progress>, cancelled: bool }, Answered { confirm: Box<Confirm>, acked: bool }
 } }
 
-frozen! { Cdr = call::Cdr {
+frozen! { Cdr = record::Cdr {
     id: CallId, linked: Option<CallId>, call_id_a: String, call_id_b: Option<String>, tenant: Option<Name>,
     trunk: Option<Name>, account: Option<u8>, direction: Direction, facts: Facts, node_start: NodeId, node_end: NodeId,
     started_at: WallTime, ringing_at: Option<WallTime>, answered_at: Option<WallTime>, ended_at: WallTime, sip_status: u16,
@@ -133,10 +133,10 @@ frozen! { Cdr = call::Cdr {
     events: Vec<String>, price: Apart<Option<Box<trunk::Price>>>
 } + callee, cost }
 
-frozen! { CdrAttempt = call::CdrAttempt { target: String, status: Option<u16>, started_at: WallTime, ended_at: Option<WallTime> }
+frozen! { CdrAttempt = record::CdrAttempt { target: String, status: Option<u16>, started_at: WallTime, ended_at: Option<WallTime> }
 + gateway, ringing_at, forwarded_by }
 
-frozen! { CdrRedirect = call::CdrRedirect { server: String, to: String, rule: String, forwarded: bool } }
+frozen! { CdrRedirect = record::CdrRedirect { server: String, to: String, rule: String, forwarded: bool } }
 
 frozen! { Price = trunk::Price { tariff: Name, currency: String, amount: Option<Money> } + billed_s, destination }
 
@@ -161,14 +161,14 @@ impl<T: Default> Frozen for Apart<T> {
 pub(crate) struct FullRecord(Box<CallRecord>, Vec<Mark>, Option<Box<IvrState>>);
 
 impl Frozen for FullRecord {
-    type Live = Arc<call::CallRecord>;
+    type Live = Arc<record::CallRecord>;
 
     fn of(live: &Self::Live) -> Option<FullRecord> {
         Some(FullRecord(Box::new(CallRecord::of(live)?), live.marks.clone(), Frozen::of(&live.ivr)?))
     }
 
     fn into_live(self) -> Self::Live {
-        Arc::new(call::CallRecord { marks: self.1, ivr: self.2.into_live(), ..*self.0.into_live() })
+        Arc::new(record::CallRecord { marks: self.1, ivr: self.2.into_live(), ..*self.0.into_live() })
     }
 }
 
@@ -223,7 +223,7 @@ pub(crate) enum Charged {
 }
 
 impl Frozen for Charged {
-    type Live = (Option<String>, Option<Box<call::Details>>);
+    type Live = (Option<String>, Option<Box<record::Details>>);
 
     fn of((number, details): &Self::Live) -> Option<Charged> {
         Some(match (number.clone(), details) {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::{CallId, Epoch, HomeId, Incarnation, NodeId};
 use machine::{ClusterTime, WallTime};
+use record::{CallId, Epoch, HomeId, Incarnation, NodeId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use trunk::{Kind, Name, Scope};
 

@@ -1,8 +1,8 @@
 //! Backups: what outlives a cluster comes back into an empty one, and into no other.
 
-use call::HomeId;
 use cluster::{Command, Outcome, Place, Rebind, Refused, Register, Registered, Restore, SnapshotError};
 use machine::{ClusterTime, WallTime};
+use record::HomeId;
 use trunk::settings::{Qop, Refresh};
 use trunk::{Account, Host, Scope, Secret, Transport};
 

@@ -1,9 +1,9 @@
 //! Balances in the replicated state: what calls may cost, what is taken for them, and what is paid.
 
-use call::{CallCommand, CallId, Epoch, Incarnation, LimitedBy, NodeId, Outcome as Call};
 use cluster::{Balance, BalanceOrder, Command, Outcome, Payment, Refused, Restore, State};
 use machine::WallTime;
 use proptest::prelude::*;
+use record::{CallCommand, CallId, Epoch, Incarnation, LimitedBy, NodeId, Outcome as Call};
 use trunk::{ApplyError, Money, Rate, Resource, Sum, Tariff, Tenant};
 
 use crate::homes::Crew;
@@ -149,7 +149,7 @@ impl House {
 }
 
 fn refused(kind: LimitedBy, scope: &str) -> Call {
-    Call::Limited(call::Limited { kind, scope: name(scope), limit: 0, egress: false, retry_after_s: 0 })
+    Call::Limited(record::Limited { kind, scope: name(scope), limit: 0, egress: false, retry_after_s: 0 })
 }
 
 fn figures(balance: &str, reserved: &str) -> (String, String) {
@@ -236,7 +236,7 @@ fn an_emergency_call_needs_no_money() {
     let mut house = House::new(1, Some("0"), tariff([1, 1], "0.06", "0"));
     let (home, _, epoch) = house.crew.home("n1");
     let call = CallId::new(Incarnation(1), 77);
-    let command = CallCommand::Admit(call::Admit { emergency: true, ..admit(77, "t", &["g"]) }.into());
+    let command = CallCommand::Admit(record::Admit { emergency: true, ..admit(77, "t", &["g"]) }.into());
     let outcome = house.say(Command::Call { call, home, epoch: Epoch(epoch), command });
     assert_eq!(outcome, Outcome::Call(Call::Target(0)));
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use call::{CallCommand, CallId, Change};
 use cluster::codec::decode_entry;
 use cluster::{CdrFilter, Cluster, Command, Outcome, State, Urgency};
 use machine::Rng;
+use record::{CallCommand, CallId, Change};
 
 use crate::support::{MemDisk, World, admit, config, confirm, end, gateway, pause, trunk, virtually};
 
@@ -57,10 +57,10 @@ impl Promised {
         for (command, outcome) in &world.heard.lock().unwrap().outcomes {
             let Command::Call { call, command, .. } = command else { continue };
             match (command, outcome) {
-                (CallCommand::Admit(_), Outcome::Call(call::Outcome::Target(_))) => {
+                (CallCommand::Admit(_), Outcome::Call(record::Outcome::Target(_))) => {
                     self.admitted.insert(*call);
                 }
-                (CallCommand::Change(Change::End(_)), Outcome::Call(call::Outcome::Done)) => {
+                (CallCommand::Change(Change::End(_)), Outcome::Call(record::Outcome::Done)) => {
                     self.ended.insert(*call);
                 }
                 _ => {}

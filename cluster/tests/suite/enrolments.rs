@@ -1,10 +1,10 @@
 //! Outbound registrations in the replicated state: their homes, their owners, and what is retained.
 
-use call::{Epoch, HomeId, NodeId};
 use cluster::{
     Command, DrainedUntil, Outcome, Refused, RegistrationRoute, RegistrationStep, RegistrationUpdate, State,
 };
 use machine::WallTime;
+use record::{Epoch, HomeId, NodeId};
 use trunk::{Account, Gateway, Resource, Secret, SipTarget, Transport};
 
 use crate::homes::{Crew, floating};

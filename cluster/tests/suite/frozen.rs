@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use call::{CallCommand, CallId, HomeId, NodeId, Outcome as Said};
 use cluster::{CdrFilter, State};
 use env::Purpose;
 use futures::future::join_all;
+use record::{CallCommand, CallId, HomeId, NodeId, Outcome as Said};
 
 use crate::homes::floating;
 use crate::several::Nodes;

@@ -1,10 +1,6 @@
 //! Golden bytes of everything that stands in a log. A failure here means that logs written before can't be
 //! read any more: a changed record is a new version, never an edit.
 
-use call::{
-    AttemptEnd, CallCommand, CallId, Change, Details, Epoch, Facts, Flow, HomeId, Incarnation, NodeId,
-    Refuse, Side, Update,
-};
 use cluster::codec::{DecodeError, decode_entry, encode_entry};
 use cluster::{
     AccessOrder, Balance, BalanceOrder, Batch, Boot, CertificateNote, Command, Deed, DrainedUntil, Edit,
@@ -13,6 +9,10 @@ use cluster::{
 };
 use machine::{ClusterTime, WallTime};
 use proptest::prelude::*;
+use record::{
+    AttemptEnd, CallCommand, CallId, Change, Details, Epoch, Facts, Flow, HomeId, Incarnation, NodeId,
+    Refuse, Side, Update,
+};
 use trunk::settings::{NumberFormat, PortRange, Refresh, Trace};
 use trunk::{
     BodyFormat, Destination, Host, Kind, Money, Resource, Sasl, Sink, SipTarget, Start, Sum, Tenant,
@@ -188,8 +188,8 @@ fn facts_are_stored_as_they_were_before_there_were_details() {
     let details = Details {
         cnam: Some("a".to_owned()),
         jip: Some("2".to_owned()),
-        attestation: Some(call::Attestation::B),
-        verstat: Some(call::Verstat::Unchecked),
+        attestation: Some(record::Attestation::B),
+        verstat: Some(record::Verstat::Unchecked),
         ..Details::default()
     };
     has(None, Some(details.clone()), &[2, 0, 1, 1, b'a', 0, 1, 1, b'2', 1, 1, 1, 2]);
@@ -488,7 +488,7 @@ fn commands_of_calls() {
         small(command, &[&[1, 5, 6, 7, 2], expected].concat());
     };
     let ended = AttemptEnd { status: 100, at };
-    let attempt = call::Attempt {
+    let attempt = record::Attempt {
         number: 1,
         from_target: 2,
         ended,
@@ -500,19 +500,19 @@ fn commands_of_calls() {
     small_call(Change::Cancel(at), &[2, 16]);
     small_call(Change::Acked(None), &[4, 0]);
     small_call(Change::Advance(Side::Egress, 64), &[6, 1, 64]);
-    let ports = call::Ports { ingress: [10].into_iter().collect(), egress: [20].into_iter().collect() };
-    let rehome = call::Rehome { local: "192.0.2.1:60".parse().unwrap(), ports: Some(ports) };
+    let ports = record::Ports { ingress: [10].into_iter().collect(), egress: [20].into_iter().collect() };
+    let rehome = record::Rehome { local: "192.0.2.1:60".parse().unwrap(), ports: Some(ports) };
     small_call(Change::Rehome(Box::new(rehome)), &[8, 0, 192, 0, 2, 1, 60, 1, 1, 10, 1, 20]);
-    let mark = |count| Change::Mark(call::Mark { side: Side::Egress, stream: 1, count, value: 3 });
-    small_call(mark(call::Count::Sent(9)), &[9, 1, 1, 0, 9, 3]);
-    small_call(mark(call::Count::Heard(9)), &[9, 1, 1, 1, 9, 3]);
-    small_call(mark(call::Count::Control), &[9, 1, 1, 2, 3]);
-    let ivr = call::IvrState::new(name("f"), name("t"));
-    let ivr = call::IvrState { step: 1, typed: "2".into(), connecting: true, since: ClusterTime(5), ..ivr };
+    let mark = |count| Change::Mark(record::Mark { side: Side::Egress, stream: 1, count, value: 3 });
+    small_call(mark(record::Count::Sent(9)), &[9, 1, 1, 0, 9, 3]);
+    small_call(mark(record::Count::Heard(9)), &[9, 1, 1, 1, 9, 3]);
+    small_call(mark(record::Count::Control), &[9, 1, 1, 2, 3]);
+    let ivr = record::IvrState::new(name("f"), name("t"));
+    let ivr = record::IvrState { step: 1, typed: "2".into(), connecting: true, since: ClusterTime(5), ..ivr };
     small_call(Change::Ivr(Box::new(ivr)), &[10, 1, b'f', 1, b't', 1, 1, b'2', 0, 0, 1, 5]);
     small_call(Change::Tagged("ab".to_owned()), &[11, 2, 97, 98]);
     let refuse = refused(at);
-    let progress = call::Progress {
+    let progress = record::Progress {
         attempt: 0,
         dialog: dialog(dialog::Role::Uac, "x"),
         status: 183,

@@ -1,9 +1,9 @@
 //! The main group's state and a shard's, with messages forwarded by the test: crossing messages, and stored forms.
 
-use call::{Admit, CallCommand, Change, Count, Mark, NodeId, Outcome as Said, Side};
 use cluster::shard::{ShardCommand, ShardId, ShardState};
 use cluster::{Command, Outcome, State, Verdict};
 use machine::ClusterTime;
+use record::{Admit, CallCommand, Change, Count, Mark, NodeId, Outcome as Said, Side};
 use trunk::Scope;
 
 use crate::support::{Bench, admit, confirm, end, gateway, name, trunk};

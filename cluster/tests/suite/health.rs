@@ -1,11 +1,11 @@
 //! Target health in the replicated state: which node may report it, and what is retained.
 
-use call::{Epoch, HomeId, NodeId};
 use cluster::{
     Command, DrainedUntil, Outcome, Place, Rebind, Refused, Register, Registered, State, Turn, Turned,
     Watched,
 };
 use machine::{ClusterTime, WallTime};
+use record::{Epoch, HomeId, NodeId};
 use trunk::{Account, Gateway, Host, Resource, Secret, SipTarget, Transport, Trunk};
 
 use crate::homes::Crew;

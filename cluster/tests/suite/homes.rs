@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use call::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId, Outcome as Call};
 use cluster::{
     Batch, Boot, Booted, Command, Delta, DrainedUntil, FloatingHome, Outcome, Refused, Stamped, State,
     Verdict,
 };
 use machine::ClusterTime;
 use proptest::prelude::*;
+use record::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId, Outcome as Call};
 use trunk::settings::PortRange;
 use trunk::{Scope, Transport};
 

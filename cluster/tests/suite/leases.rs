@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use call::{HomeId, Incarnation, NodeId};
 use cluster::Cluster;
 use machine::Rng;
+use record::{HomeId, Incarnation, NodeId};
 
 use crate::homes::floating;
 use crate::several::Nodes;

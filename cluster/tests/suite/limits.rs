@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use call::Outcome as Call;
 use proptest::prelude::*;
+use record::Outcome as Call;
 use trunk::Scope;
 
 use crate::support::{Bench, admit, end, gateway, name, trunk};

@@ -1,7 +1,7 @@
 //! Lost disks, and plausible operator actions after that: nothing committed is lost.
 
-use call::NodeId;
 use cluster::{ChangeError, Cluster, Waiting};
+use record::NodeId;
 
 use crate::net::peer;
 use crate::several::{Nodes, has, put};

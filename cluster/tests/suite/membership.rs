@@ -1,12 +1,12 @@
 //! A node's membership from end to end, in virtual time on a disk that crashes.
 
 use crate::support::{MemDisk, World, admit, config, confirm, end, gateway, pause, trunk, virtually};
-use call::CallCommand;
 use cluster::{Command, Health, Outcome, Urgency};
+use record::CallCommand;
 
 async fn place_call(cluster: &cluster::Cluster, n: u64) {
     let held = cluster.booted().homes[0].clone();
-    let id = call::CallId::new(cluster.booted().incarnation, n);
+    let id = record::CallId::new(cluster.booted().incarnation, n);
     let propose = |command: CallCommand| {
         let urgency = if command.is_urgent() { Urgency::Urgent } else { Urgency::Lazy };
         cluster.proposer().propose(held.home, held.epoch, id, command, urgency);
@@ -36,7 +36,7 @@ fn a_proposal_comes_back_as_an_outcome_and_survives_a_restart() {
         let heard = std::mem::take(&mut *world.heard.lock().unwrap());
         let told = heard.outcomes.iter().filter(|(command, _)| matches!(command, Command::Call { .. }));
         assert!(told.clone().all(|(_, outcome)| {
-            matches!(outcome, Outcome::Call(call::Outcome::Target(0) | call::Outcome::Done))
+            matches!(outcome, Outcome::Call(record::Outcome::Target(0) | record::Outcome::Done))
         }));
         assert_eq!(told.count(), 10 + 10 + 5);
         let (digest, full) = cluster.read(|state| (state.digest(), state.full_digest()));

@@ -1,9 +1,9 @@
 //! Golden bytes of numbered fields: a count, then each field behind its number. `golden.rs` has the positional forms.
 
-use call::{CallCommand, CallId, Change, End, Epoch, HangupBy, HomeId, Side};
 use cluster::codec::{DecodeError, decode_entry, encode_entry};
 use cluster::{Command, Encoding};
 use machine::WallTime;
+use record::{CallCommand, CallId, Change, End, Epoch, HangupBy, HomeId, Side};
 use trunk::{Money, Rate, Resource, Tariff, Tenant, Trunk};
 
 use crate::golden::{NUMBERED, numbered};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::NodeId;
 use cluster::link::{ClusterKey, Identity, LinkConfig, Quic};
 use cluster::{Cluster, Config};
 use env::{Frames, Peer};
 use machine::Rng;
+use record::NodeId;
 
 use crate::support::{MemDisk, World, name, pause, trunk};
 

@@ -1,12 +1,12 @@
 //! Registrations and uses of nonces in the replicated state.
 
 use auth::Use;
-use call::{HomeId, NodeId};
 use cluster::{
     Batch, Command, ContactUpdate, Device, Outcome, Place, Rebind, Register, Registered, Stamped, State,
     Verdict,
 };
 use machine::{ClusterTime, WallTime};
+use record::{HomeId, NodeId};
 use trunk::{Account, Host, Resource, Secret, Transport, Trunk};
 
 use crate::support::{flow, name};
@@ -26,7 +26,7 @@ impl Registry {
         let mut registry = Registry { state: State::default(), seq: 0, salt: 0 };
         let boot = Batch {
             node: NodeId(1),
-            incarnation: call::Incarnation(0),
+            incarnation: record::Incarnation(0),
             seq: 0,
             shard: 0,
             encoding: cluster::Encoding::Numbered,
@@ -41,7 +41,7 @@ impl Registry {
         self.seq += 1;
         let batch = Batch {
             node: NodeId(1),
-            incarnation: call::Incarnation(1),
+            incarnation: record::Incarnation(1),
             seq: self.seq,
             shard: 0,
             encoding: cluster::Encoding::Numbered,

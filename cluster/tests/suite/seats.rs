@@ -1,8 +1,8 @@
 //! Zones and weights of nodes, and what they mean to homes and calls.
 
-use call::NodeId;
 use cluster::{Command, DrainedUntil, NodePlacement, Outcome, State};
 use proptest::prelude::*;
+use record::NodeId;
 
 use crate::homes::{Crew, floats};
 use crate::several::Nodes;

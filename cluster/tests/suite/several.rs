@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::{CallCommand, CallId, NodeId};
 use cluster::{CdrFilter, Cluster, Command, Config, Outcome, Urgency};
 use machine::Rng;
+use record::{CallCommand, CallId, NodeId};
 
 use crate::net::{Net, peer};
 use crate::support::{Heard, MemDisk, World, admit, end, gateway, name, pause, trunk, virtually};
@@ -210,7 +210,7 @@ fn commands_told_to_a_follower_are_applied_in_their_order() {
             follower.proposer().propose(
                 follower.booted().homes[0].home,
                 follower.booted().homes[0].epoch,
-                call::CallId::new(follower.booted().incarnation, n),
+                record::CallId::new(follower.booted().incarnation, n),
                 crate::support::end(200, 1),
                 Urgency::Urgent,
             );
@@ -240,7 +240,7 @@ fn kw10_ex8_ps10_a_limit_holds_over_all_nodes_and_so_does_a_change_of_it() {
             let call = CallId::new(node.booted().incarnation, n);
             let command = CallCommand::Admit(Arc::new(admit));
             let command = Command::Call { call, home: own.home, epoch: own.epoch, command };
-            matches!(node.proposer().ask(command).await, Some(Outcome::Call(call::Outcome::Target(_))))
+            matches!(node.proposer().ask(command).await, Some(Outcome::Call(record::Outcome::Target(_))))
         };
         limit(2).await;
         assert!(is_let_in(2, 1, 1).await && is_let_in(3, 2, 2).await);

@@ -3,11 +3,11 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use call::{Admit, CallCommand, CallId, HomeId, LimitedBy, NodeId, Outcome as Said};
 use cluster::shard::ShardId;
 use cluster::{CdrFilter, Command, NodePlacement, Outcome, State, Urgency};
 use env::{Disk as _, Purpose};
 use futures::future::{join, join_all};
+use record::{Admit, CallCommand, CallId, HomeId, LimitedBy, NodeId, Outcome as Said};
 use trunk::{Resource, Scope};
 
 use crate::balances::{tariff, tenant};
@@ -378,7 +378,7 @@ fn the_last_node_of_a_shard_brings_the_last_change_of_a_call_though_it_has_resta
         }
         pause(12_000).await;
         let phase = read(&nodes, |state| state.call(id).map(|it| it.phase.clone()));
-        assert!(matches!(phase, Some(call::Phase::Answered { .. })), "{phase:?}");
+        assert!(matches!(phase, Some(record::Phase::Answered { .. })), "{phase:?}");
     });
 }
 
@@ -445,7 +445,7 @@ fn every_node_knows_the_ports_of_calls_that_wait_for_their_shard() {
     virtually(|| async {
         let mut nodes = sharded(9, Vec::new()).await;
         calls(&nodes, &[9], 0..1).await;
-        let ports = call::Ports { ingress: vec![20_000].into(), egress: vec![20_002].into() };
+        let ports = record::Ports { ingress: vec![20_000].into(), egress: vec![20_002].into() };
         call(&nodes, 9, 1, |it| it.ports = Some(ports.clone())).await;
         pause(500).await;
         let home = read(&nodes, |state| state.held(NodeId(9))).remove(0).home;
@@ -465,7 +465,7 @@ fn a_call_with_a_spare_port_is_the_main_groups() {
         let nodes = sharded(9, Vec::new()).await;
         calls(&nodes, &[9], 0..1).await;
         for (number, egress, in_shards) in [(1, 20_012, 1), (2, 20_014, 1), (3, 20_016, 2)] {
-            let ports = call::Ports { ingress: vec![30_000].into(), egress: vec![egress].into() };
+            let ports = record::Ports { ingress: vec![30_000].into(), egress: vec![egress].into() };
             pause(500).await;
             call(&nodes, 9, number, |it| it.ports = Some(ports)).await;
             pause(500).await;

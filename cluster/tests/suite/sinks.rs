@@ -1,8 +1,8 @@
 //! Sinks in the replicated state: their progress, the delivering node, and what is retained.
 
-use call::Epoch;
 use cluster::{Command, DrainedUntil, Outcome, Refused, Restore, SinkReport, SinkStep, State};
 use machine::WallTime;
+use record::Epoch;
 use trunk::{ApplyError, Destination, Kind, Resource, Sink, Start};
 
 use crate::homes::Crew;
@@ -36,7 +36,7 @@ fn calls(crew: &mut Crew, count: u64) {
         let call = crew.call_on("n1");
         let (home, node, epoch) = crew.home("n1");
         let command = Command::Call { call, home, epoch: Epoch(epoch), command: end(487, 8) };
-        assert_eq!(crew.say(node.unwrap(), command), Outcome::Call(call::Outcome::Done));
+        assert_eq!(crew.say(node.unwrap(), command), Outcome::Call(record::Outcome::Done));
     }
 }
 
@@ -97,7 +97,7 @@ fn who_delivered_last_goes_on_until_it_dies_or_is_drained() {
     assert_eq!(crew.say(first, report(&crew, SinkStep::Delivered(3))), Outcome::Done);
     assert_eq!(crew.say(first, report(&crew, failed())), STALE);
     assert_eq!((known(&crew.state), deliverer(&crew)), ((3, 0, false), second));
-    let drain = Command::Drain { node: call::NodeId(second), until: DrainedUntil::Resume };
+    let drain = Command::Drain { node: record::NodeId(second), until: DrainedUntil::Resume };
     assert_eq!(crew.say(first, drain), Outcome::Done);
     assert_ne!(deliverer(&crew), second);
 }

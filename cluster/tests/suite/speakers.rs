@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::rc::Rc;
 use std::time::Duration;
 
-use call::{HomeId, Incarnation, NodeId};
 use cluster::lease::{Answer, Ask, Grantor, Holder, Ticked, Times};
 use cluster::{Batch, Boot, Command, DrainedUntil, Outcome, Stamped, State, Verdict};
 use machine::{ClusterTime, Instant, Rng};
+use record::{HomeId, Incarnation, NodeId};
 
 use crate::homes::floating;
 use crate::support::name;

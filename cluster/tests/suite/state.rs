@@ -1,8 +1,8 @@
 //! `apply`, command by command.
 
-use call::{AttemptEnd, CallCommand, Change, InviteKey, LimitedBy, Outcome as Call, Refuse};
 use cluster::{Batch, Command, Delta, Outcome, State, Verdict};
 use machine::WallTime;
+use record::{AttemptEnd, CallCommand, Change, InviteKey, LimitedBy, Outcome as Call, Refuse};
 use trunk::{Kind, Scope, Side};
 
 use crate::support::{Bench, admit, confirm, end, gateway, name, slot, target, trunk};
@@ -27,7 +27,7 @@ fn bench() -> Bench {
 }
 
 fn attempt(number: u16, from_target: u16) -> CallCommand {
-    CallCommand::Change(Change::Attempt(call::Attempt {
+    CallCommand::Change(Change::Attempt(record::Attempt {
         number,
         from_target,
         ended: AttemptEnd { status: 503, at: WallTime(1_800_000_000_100) },
@@ -134,7 +134,7 @@ fn ps20_a_forwarded_call_is_counted_by_the_trunk_that_forwards_it() {
     };
     let forward = |bench: &mut Bench, call, number, onward| {
         let CallCommand::Change(Change::Attempt(attempt)) = attempt(number, number) else { unreachable!() };
-        bench.call(call, CallCommand::Change(Change::Attempt(call::Attempt { onward, ..attempt })))
+        bench.call(call, CallCommand::Change(Change::Attempt(record::Attempt { onward, ..attempt })))
     };
     for call in 1..=4 {
         bench.admit(admit(call, "t", &["h"]));
@@ -314,10 +314,10 @@ fn a_repeated_boot_begins_no_second_life() {
     let mut bench = bench();
     let boot =
         cluster::Boot { nonce: 1, name: "a".to_owned(), homes: vec![name("a")], ..cluster::Boot::default() };
-    let node = call::NodeId(1);
+    let node = record::NodeId(1);
     let batch = Batch {
         node,
-        incarnation: call::Incarnation(0),
+        incarnation: record::Incarnation(0),
         seq: 0,
         shard: 0,
         encoding: cluster::Encoding::Numbered,
@@ -372,10 +372,11 @@ fn a_snapshot_is_the_state() {
         bench.time += 700;
     }
     let empty: Vec<u8> = bench.state.clone().into_snapshot(Vec::new()).flatten().collect();
-    let mark = call::Mark { side: call::Side::Egress, stream: 0, count: call::Count::Sent(9), value: 2 };
-    bench.call(2, CallCommand::Change(call::Change::Mark(mark)));
-    let ivr = Box::new(call::IvrState { step: 3, ..call::IvrState::new(name("menu"), name("t")) });
-    bench.call(2, CallCommand::Change(call::Change::Ivr(ivr)));
+    let mark =
+        record::Mark { side: record::Side::Egress, stream: 0, count: record::Count::Sent(9), value: 2 };
+    bench.call(2, CallCommand::Change(record::Change::Mark(mark)));
+    let ivr = Box::new(record::IvrState { step: 3, ..record::IvrState::new(name("menu"), name("t")) });
+    bench.call(2, CallCommand::Change(record::Change::Ivr(ivr)));
     let bytes: Vec<u8> = bench.state.clone().into_snapshot(b"label".to_vec()).flatten().collect();
     let (label, state) = State::from_snapshot(&bytes).unwrap();
     assert_eq!(label, b"label");

@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use call::{
-    Admit, CallCommand, CallId, Change, Confirm, End, Epoch, Facts, Flow, HangupBy, HomeId, Incarnation,
-    InviteKey, LegState, NodeId,
-};
 use cluster::{Applied, Batch, Cluster, Command, Config, Delta, Outcome, Seams, Stamped, State, Verdict};
 use dialog::{DialogState, LocalCseq, Peer, Provisionals, Role};
 use env::{BoxFuture, Clock, Entropy, Lane, Spawn, Task};
 use machine::{ClusterTime, Instant, Rng, WallTime};
+use record::{
+    Admit, CallCommand, CallId, Change, Confirm, End, Epoch, Facts, Flow, HangupBy, HomeId, Incarnation,
+    InviteKey, LegState, NodeId,
+};
 use trunk::{
     Direction, Gateway, Host, Name, Party, Plan, Resource, Scope, Side, Slot, Target, Transport, Trunk,
 };
@@ -416,7 +416,7 @@ impl Bench {
         CallId::new(self.incarnation, n)
     }
 
-    pub fn call(&mut self, n: u64, command: CallCommand) -> call::Outcome {
+    pub fn call(&mut self, n: u64, command: CallCommand) -> record::Outcome {
         let command = Command::Call { call: self.id(n), home: self.home, epoch: self.epoch, command };
         match self.apply(vec![command]).as_slice() {
             [Outcome::Call(outcome)] => outcome.clone(),
@@ -424,7 +424,7 @@ impl Bench {
         }
     }
 
-    pub fn admit(&mut self, admit: Admit) -> call::Outcome {
+    pub fn admit(&mut self, admit: Admit) -> record::Outcome {
         self.call(admit.seed, CallCommand::Admit(Arc::new(admit)))
     }
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use call::{CallCommand, CallId, NodeId};
 use cluster::{
     BillingWatch, CdrFilter, Cluster, Command, DAY_MS, Payment, Restore, Retention, State, UsageQuery,
 };
 use machine::WallTime;
+use record::{CallCommand, CallId, NodeId};
 use trunk::{Money, Resource, Sum, Tenant};
 
 use crate::balances::tariff;

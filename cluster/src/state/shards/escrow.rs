@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use call::{Admit, CallId, Incarnation, NodeId};
 use machine::ClusterTime;
 use machine::museum::planted;
+use record::{Admit, CallId, Incarnation, NodeId};
 use trunk::{Money, Name, Rated, Scope};
 
 use super::Grant;
@@ -198,7 +198,7 @@ pub(crate) fn may_admit(state: &State, shard: ShardId, admit: &Admit, tokens: &B
     };
     !admit.emergency
         && tokens.keys().filter_map(|it| grants.get(it)).all(|grant| grant.recalled_at.is_none())
-        && admit.key.branch != call::InviteKey::PLACED
+        && admit.key.branch != record::InviteKey::PLACED
         && target.redirected.is_none() && target.forwarded.is_none()
 // An outline can't record that its caller is withheld.
 && !admit.facts.is_withheld()
@@ -232,7 +232,7 @@ pub(crate) fn is_revoking(state: &State, now: ClusterTime) -> bool {
 /// The tokens that a call takes at its first target.
 pub(crate) fn first_tokens(admit: &Admit) -> BTreeMap<Scope, u32> {
     let trunks = admit.plan.windows.iter().chain(admit.billed_on().map(|(trunk, _)| trunk));
-    tokens_for(&call::slots_for(&admit.plan, 0), trunks)
+    tokens_for(&record::slots_for(&admit.plan, 0), trunks)
 }
 
 fn grants(state: &State) -> impl Iterator<Item = (ShardId, &Scope, &Grant)> {

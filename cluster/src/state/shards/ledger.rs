@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use call::{CallId, CallRecord, Cdr, End, HangupBy, NodeId, Phase};
 use machine::museum::planted;
+use record::{CallId, CallRecord, Cdr, End, HangupBy, NodeId, Phase};
 use trunk::{Money, Rated, Scope};
 
 use super::escrow::{Escrow, Need};
@@ -218,7 +218,7 @@ impl Ledger<'_> {
     /// Moves an orphaned call to the main group. Returns whether it was moved.
     fn take_orphan(&mut self, record: &Arc<CallRecord>) -> bool {
         let is_second = self.state.summary(record.id).is_some_and(|it| it.key != record.admit.key);
-        let was_repeated = is_second && self.state.known(&record.admit.key) != Some(call::Outcome::Merged);
+        let was_repeated = is_second && self.state.known(&record.admit.key) != Some(record::Outcome::Merged);
         let mut is_overtaken = was_repeated && matches!(record.phase, Phase::Ringing { .. });
         if planted("late-call-rings-too") {
             is_overtaken = false;

@@ -5,8 +5,8 @@ mod ledger;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use call::{CallId, Epoch, HomeId, Incarnation, NodeId};
 use machine::ClusterTime;
+use record::{CallId, Epoch, HomeId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{Money, Scope};
 

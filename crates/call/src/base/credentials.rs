@@ -3,18 +3,18 @@
 //! after a takeover the carrier issues another.
 
 use machine::museum::planted;
+use record::{CallRecord, Challenged, Phase, Side};
 use sip::{Framing, Message, Method, Name, Writer};
 use trunk::{Account, Party, Target};
 
 use crate::base::identity::Identity;
 use crate::base::outgoing::Outgoing;
-use crate::record::live::{CallRecord, Phase};
-use crate::record::reject::Answer;
-use crate::record::{Challenged, Side, reject};
 use crate::wire::challenge::{
     ANSWERS_MAX, AccountAt, ChallengedRequest, Used, is_stale, lines, push_counted, topmost, unsupported,
 };
 use crate::wire::passage::header_lines;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 
 /// The digest state of one outgoing call at a carrier.
 #[derive(Debug)]

@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 
 use machine::WallTime;
-
-use crate::record::{HangupBy, Side};
+use record::{HangupBy, Side};
 
 /// The reason for ending a call, and its initiator.
 #[derive(Clone, Debug)]

@@ -1,6 +1,7 @@
 //! The ids, parties, settings and addresses of a call, from which its messages are built.
 
-use crate::record::InviteKey;
+use record::{AddedLeg, Admit, CallId, CallRecord, Flow, InviteKey, LegState, Side};
+
 use machine::WallTime;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +14,7 @@ use trunk::settings::{Nat, Refresh, Reinvite, SessionTimer, Settings};
 use trunk::{Caller, Hop, Party, Quirk, Resources, Target, Transport};
 
 use crate::base::credentials::Vouched;
-use crate::record::id::CallId;
-use crate::record::live::CallRecord;
-use crate::record::sides::Sides;
-use crate::record::transfers::AddedLeg;
-use crate::record::{Admit, Flow, LegState, Side};
+use crate::base::sides::Sides;
 use crate::wire::allowed::Allowed;
 use crate::wire::context::{Context, Secret, settings};
 use crate::wire::next_hop::Heard;

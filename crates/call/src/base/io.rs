@@ -8,11 +8,11 @@ use bytes::Bytes;
 use env::{Attachment, AttachmentEvent, RelayEntry, Speech};
 use machine::{Instant, WallTime};
 use passport::{Attestation, Verstat};
+use record::{CallCommand, Flow, LegQuality, Mark, Outcome, Ports, Side};
 use sip::OwnedMessage;
 use trunk::{Hop, Party, ServiceUrl, Wanted};
 
 use crate::base::order::Control;
-use crate::record::{CallCommand, Flow, LegQuality, Mark, Outcome, Ports, Side};
 use crate::wire::ports::Ranges;
 
 /// An INVITE from an identified party, on which a call begins.

@@ -7,3 +7,4 @@ pub(crate) mod io;
 pub(crate) mod order;
 pub(crate) mod outgoing;
 pub(crate) mod scope;
+pub(crate) mod sides;

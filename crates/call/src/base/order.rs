@@ -1,11 +1,9 @@
 //! The orders that the API gives to a call.
 
+use record::{CallId, Side};
 use serde::{Deserialize, Serialize};
 use trunk::settings::RecordingFormat;
 use trunk::{Name, ServiceUrl, TargetSpec};
-
-use crate::record::Side;
-use crate::record::id::CallId;
 
 /// One order. It is repeated until the call's record shows it, and carried out once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,9 +1,8 @@
 //! The inputs of one outgoing INVITE.
 
 use machine::WallTime;
+use record::{Challenged, Flow};
 use trunk::Target;
-
-use crate::record::{Challenged, Flow};
 
 /// The per-attempt inputs for building an egress INVITE.
 pub(crate) struct Outgoing<'a> {

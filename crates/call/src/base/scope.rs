@@ -8,14 +8,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, Timers, WallTime};
+use record::{CallCommand, Change, End, Flow, Mark, Side};
 use sip::OwnedMessage;
 
 use crate::base::hangup::Hangup;
 use crate::base::identity::Identity;
 use crate::base::io::{Event, Output, RelayChange, Remains};
-use crate::record::End;
-use crate::record::reject::Answer;
-use crate::record::{CallCommand, Change, Flow, Mark, Side};
+use crate::wire::reject::Answer;
 use crate::wire::route;
 
 /// The stage of a call.
@@ -153,7 +152,7 @@ impl Scope {
     }
 
     /// The inputs for planning a further leg of a call with these facts.
-    pub fn routing<'a>(&'a self, facts: &'a crate::record::Facts) -> trunk::Routing<'a> {
+    pub fn routing<'a>(&'a self, facts: &'a record::Facts) -> trunk::Routing<'a> {
         let caller = facts.presented.as_deref().unwrap_or_default();
         trunk::Routing { caller, ..trunk::Routing::new(self.seed(), &*self.context().bindings, self.wall) }
     }

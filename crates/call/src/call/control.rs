@@ -1,13 +1,13 @@
 //! Connects a call to its services: starts recordings at the answer, dispatches orders, and completes a placed call.
 
 use bytes::Bytes;
+use record::Side;
 use sip::{Framing, Method, Name, OwnedMessage, Writer};
 use trunk::Party;
 
 use crate::base::order::{Action, Control};
 use crate::call::Call;
 use crate::dialogs::leg::Role;
-use crate::record::Side;
 use crate::services::{self, Services, Serving};
 use crate::wire::placing;
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::Received;
 use machine::museum::planted;
+use record::{Change, Flow, Ports, Side};
 use sip::{Message, Method, OwnedMessage};
 use transaction::ClientInput;
 use trunk::Party;
@@ -16,11 +17,10 @@ use crate::dialogs::bridge::{Recorded, Served};
 use crate::dialogs::exchange::{Incoming, Kind, Response};
 use crate::dialogs::leg::Role;
 use crate::dialogs::message::reason_lines;
-use crate::record::reject::Answer;
-use crate::record::{Change, Flow, Ports, Side};
 use crate::setup::early::Ringing;
 use crate::wire::challenge::AccountAt;
 use crate::wire::description::{described, description};
+use crate::wire::reject::Answer;
 use crate::wire::route;
 use crate::wire::voucher::VOUCHER;
 

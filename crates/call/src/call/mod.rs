@@ -12,11 +12,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, WallTime};
+use record::{CallCommand, CallId, End, HangupBy, LegQuality, Outcome, Refuse, Side};
 
 use crate::base::hangup::Hangup;
 use crate::base::identity::Identity;
 use crate::base::io::{Arrival, Event, Input, Output, TakePorts};
 use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
+use crate::base::sides::Sides;
 use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::deferred::Deferred;
@@ -25,10 +27,6 @@ use crate::dialogs::message::Verdict;
 use crate::flow::application::{Application, Next, Runner};
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
-use crate::record::id::CallId;
-use crate::record::reject::Answer;
-use crate::record::sides::Sides;
-use crate::record::{CallCommand, End, HangupBy, LegQuality, Outcome, Refuse, Side};
 use crate::setup::admission;
 use crate::setup::admission::{Refused, Screened};
 use crate::setup::dialer::Dialer;
@@ -38,6 +36,7 @@ use crate::setup::lookup::Lookup;
 use crate::transfer::{Transferring, Transfers};
 use crate::wire::context::Context;
 use crate::wire::description::described;
+use crate::wire::reject::Answer;
 
 /// The longest wait for the relay's statistics at the end of a call.
 const MEASURED_WITHIN: Duration = Duration::from_secs(1);

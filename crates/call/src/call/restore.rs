@@ -7,6 +7,7 @@ use std::time::Duration;
 use dialog::{Dialog, DialogState};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant, WallTime};
+use record::{Attempt, AttemptEnd, CallRecord, Confirm, HangupBy, Phase, Progress, Side};
 use sip::{Framing, OwnedMessage};
 
 use crate::base::hangup::Hangup;
@@ -14,6 +15,7 @@ use crate::base::identity::Identity;
 use crate::base::io::TakePorts;
 use crate::base::scope::CallTimer;
 use crate::base::scope::{OkAgain, Scope, Stage, Waiting};
+use crate::base::sides::Sides;
 use crate::call::Call;
 use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::Abandoned;
@@ -21,14 +23,11 @@ use crate::dialogs::message::Verdict;
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
-use crate::record::live::{CallRecord, Phase};
-use crate::record::reject::Answer;
-use crate::record::sides::Sides;
-use crate::record::{Attempt, AttemptEnd, Confirm, HangupBy, Progress, Side};
 use crate::setup::dialer::Dialer;
 use crate::setup::invitation::Invitation;
 use crate::wire::context::Context;
 use crate::wire::description::described;
+use crate::wire::reject::Answer;
 
 impl Call {
     /// Restores a call from its committed record. A callee not known to be ringing gets the same INVITE again; an

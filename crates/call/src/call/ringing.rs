@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::{Answered, Dialog};
 use machine::museum::planted;
+use record::{AttemptEnd, Change, Flow, HangupBy, Outcome, Side};
 use sip::{Message, OwnedMessage};
 use transaction::ClientInput;
 
@@ -14,11 +15,11 @@ use crate::dialogs::message::Verdict;
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
-use crate::record::reject::Answer;
-use crate::record::{AttemptEnd, Change, Flow, HangupBy, Outcome, Side, reject};
 use crate::setup::admission::record_answer_tag;
 use crate::setup::dialer::{Dialer, Dialled};
 use crate::setup::early::with_tag;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 
 /// The time, in units of T1, that a callee has to confirm a CANCEL before the caller gets 487 anyway.
 const CANCEL_PATIENCE: u32 = 8;

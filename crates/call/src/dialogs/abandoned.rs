@@ -6,6 +6,7 @@ use crate::wire::next_hop::routes;
 use bytes::Bytes;
 use machine::Instant;
 use machine::museum::planted;
+use record::{CallRecord, Flow, Phase};
 use sip::{Message, Method, Name, OwnedMessage, Writer};
 use transaction::Output as Tx;
 use trunk::Party;
@@ -14,8 +15,6 @@ use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::dialogs::exchange::Response;
 use crate::dialogs::invite::ClientInvite;
-use crate::record::Flow;
-use crate::record::live::{CallRecord, Phase};
 use crate::wire::challenge::AccountAt;
 
 /// An outgoing INVITE whose result is not needed.
@@ -121,7 +120,7 @@ impl Abandoned {
         let mut out = Vec::with_capacity(320);
         let mut writer = Writer::request(&mut out, Method::Ack, uri.as_bytes());
         writer
-            .header(Name::Via, &[&cx.via_value(crate::record::Side::Egress, &flow, branch)])
+            .header(Name::Via, &[&cx.via_value(record::Side::Egress, &flow, branch)])
             .number(Name::MaxForwards, 70);
         for route in routes {
             writer.header(Name::Route, &[route.as_bytes()]);

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use dialog::{Answered, Received, Reject, ReliableOrder};
 use machine::Machine;
+use record::{Flow, Side};
 use sdp::Session;
 use sip::{Message, Method, Name, OwnedMessage};
 use transaction::{ClientInput, Output as Tx, ServerInput};
@@ -18,10 +19,10 @@ use crate::dialogs::message::{Request, reason_lines, sdp_body};
 use crate::dialogs::{Dialogs, Queued};
 use crate::media::Media;
 use crate::media::security::Said;
-use crate::record::reject::Answer;
-use crate::record::{Flow, Side, reject};
 use crate::wire::challenge::AccountAt;
 use crate::wire::description::{described, description, only_moves};
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 use crate::wire::route;
 
 /// A request that the dialogs leave to the call, with its exchange.

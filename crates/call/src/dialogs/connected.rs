@@ -2,12 +2,12 @@
 
 use std::str;
 
+use record::Side;
 use sip::{Message, Method, Name, NameAddr, OwnedMessage};
 use trunk::settings::{DisplayName, IdentityHeader, OnForeign, Settings};
 use trunk::{Caller, Forward, NumberIn, Party, Trunk};
 
 use crate::base::identity::Identity;
-use crate::record::Side;
 use crate::wire::address::Addresses;
 use crate::wire::header_rules;
 use crate::wire::passage::asks;

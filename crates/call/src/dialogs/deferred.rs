@@ -5,12 +5,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use machine::Instant;
+use record::Side;
 use sip::Method;
 
 use crate::base::scope::Scope;
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Exchange, Incoming, Step};
-use crate::record::Side;
 
 /// The longest that a request waits; then it is answered as things stand.
 const WAIT_MAX: Duration = Duration::from_secs(4);

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::{Dialog, InviteSent, LocalCseq};
 use machine::museum::planted;
+use record::{CallRecord, Flow, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage};
 
 use crate::base::outgoing::Outgoing;
@@ -13,8 +14,6 @@ use crate::dialogs::invite::write_cancel;
 use crate::dialogs::leg::Leg;
 use crate::dialogs::message::{Request, invite_sent};
 use crate::media::Media;
-use crate::record::live::CallRecord;
-use crate::record::{Flow, Side};
 use crate::wire::description::description;
 use crate::wire::next_hop::target_address;
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use dialog::{Dialog, Meaning, Received, Reject};
+use record::{Flow, Side};
 use sip::Method;
 
 use crate::base::scope::{Scope, Waiting};
@@ -9,7 +10,6 @@ use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Incoming, Kind, Sent, Step};
 use crate::dialogs::message::{Request, sdp_body};
 use crate::media::Media;
-use crate::record::{Flow, Side};
 use crate::wire::description::description;
 
 impl Dialogs {

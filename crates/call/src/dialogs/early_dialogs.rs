@@ -3,11 +3,11 @@
 
 use crate::wire::description::description;
 use dialog::{Dialog, Forks, InviteSent};
+use record::{Flow, Side};
 use sip::{Message, Method};
 
 use crate::base::scope::Scope;
 use crate::media::early_session::Early;
-use crate::record::{Flow, Side};
 
 /// The early dialogs of the current attempt.
 #[derive(Debug, Default)]

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, Machine};
+use record::{Flow, Side};
 use sip::{Framing, Message, Method, OwnedMessage, response_to};
 use transaction::{
     Answer2xx, ClientInput, InviteClient, InviteServer, NonInviteClient, NonInviteServer, Output as Tx,
@@ -14,7 +15,6 @@ use crate::base::identity::Identity;
 use crate::base::io::Remains;
 use crate::base::scope::Scope;
 use crate::dialogs::invite::refusal_ack;
-use crate::record::{Flow, Side};
 use crate::wire::route::Branch;
 
 /// The branch, status and CSeq method of a response.

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use record::{Flow, Side};
 use sip::{Message, Method};
 
 use crate::base::scope::{CallTimer, Scope};
@@ -11,7 +12,6 @@ use crate::dialogs::exchange::{Exchange, Kind};
 use crate::dialogs::leg::{Ack, Fallback};
 use crate::dialogs::message::sdp_body;
 use crate::media::Media;
-use crate::record::{Flow, Side};
 
 /// The interval at which a leg that is busy, or has no CSeq yet, is tried again.
 const AGAIN: Duration = Duration::from_millis(25);

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use machine::{Instant, Machine};
+use record::{Flow, Side};
 use sip::{Message, Method, OwnedMessage};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
 
 use crate::base::scope::Scope;
 use crate::dialogs::exchange::Response;
-use crate::record::{Flow, Side};
 use crate::wire::route::Branch;
 
 /// An INVITE that was sent to a callee.

@@ -7,17 +7,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use dialog::Dialog;
 use machine::Instant;
+use record::{Flow, LegState, Side};
 use sip::Uri;
 use trunk::Hop;
 
 use crate::base::identity::Identity;
 use crate::base::io::Output;
 use crate::base::scope::Scope;
+use crate::base::sides::Sides;
 use crate::dialogs::exchange::Sent;
 use crate::dialogs::message::Request;
 use crate::media::Described;
-use crate::record::sides::Sides;
-use crate::record::{Flow, LegState, Side};
 use crate::wire::next_hop::{Aim, aim};
 
 /// The number of a leg in its call.

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use machine::museum::planted;
 use machine::{Instant, WallTime};
+use record::Side;
 
 use crate::base::hangup::Hangup;
 use crate::base::io::RelayChange;
 use crate::base::scope::Scope;
+use crate::base::sides::Sides;
 use crate::dialogs::{Dialogs, Queued};
 use crate::media::Media;
-use crate::record::Side;
-use crate::record::sides::Sides;
 
 /// The wait for media after a restore, and the interval between checks.
 const LOOK: Duration = Duration::from_secs(5);

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::{DialogState, InDialog, InviteSent, LocalCseq};
 use machine::Instant;
+use record::{Flow, Side};
 use sip::{Message, Method, Name, OwnedMessage, Writer, push_number, response_to};
 use trunk::settings::{Settings, TransferMode};
 use trunk::{Party, Quirk, Target, Transport};
@@ -11,13 +12,13 @@ use crate::base::identity::{Identity, session_policy};
 use crate::base::outgoing::Outgoing;
 use crate::dialogs::connected;
 use crate::dialogs::exchange::{Asked, Kind, Reply, Sent};
-use crate::record::reject::Answer;
-use crate::record::{Flow, Side, reject};
 use crate::wire::address::push_quoted;
 use crate::wire::client_request::push_name;
 use crate::wire::description::{description, finish, takes_parts};
 use crate::wire::header_rules;
 use crate::wire::passage::{Passage, header_lines, may_hear};
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 use crate::wire::route;
 
 impl Identity {

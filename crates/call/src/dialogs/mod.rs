@@ -29,6 +29,7 @@ use bytes::Bytes;
 use dialog::{Dialog, RefreshBy};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
+use record::{CallRecord, Change, Confirm, Flow, LegState, PassedRefer, Side, Update};
 use sip::Method;
 use trunk::Hop;
 
@@ -42,9 +43,6 @@ use crate::dialogs::liveness::Liveness;
 use crate::dialogs::rehome::Rehoming;
 use crate::media::Media;
 use crate::media::security::Said;
-use crate::record::live::CallRecord;
-use crate::record::transfers::PassedRefer;
-use crate::record::{Change, Confirm, Flow, LegState, Side, Update};
 
 /// An outgoing request that cannot be sent yet.
 #[derive(Debug)]

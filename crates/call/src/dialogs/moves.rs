@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use machine::museum::planted;
+use record::{Change, Flow, Side};
 use sip::Uri;
 use trunk::{Party, Registered};
 
@@ -13,7 +14,6 @@ use crate::base::scope::Scope;
 use crate::dialogs::Dialogs;
 use crate::dialogs::leg::{Leg, Role};
 use crate::media::Media;
-use crate::record::{Change, Flow, Side};
 
 /// The retry interval for a request whose peer has lost its connection.
 const RECONNECT: Duration = Duration::from_millis(500);

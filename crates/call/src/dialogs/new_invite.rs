@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use record::{Admit, Side};
 use sip::{Header, Message, Method, Name, OwnedMessage, Writer};
 use trunk::settings::{Settings, TrunkGroupIn};
 use trunk::{Caller, NumberIn, Party, Target, is_same_header};
@@ -11,7 +12,6 @@ use crate::base::identity::Identity;
 use crate::base::outgoing::Outgoing;
 use crate::dialogs::message::{is_sips, session_request, whom};
 use crate::dialogs::signature::{self, Signature};
-use crate::record::{Admit, Side};
 use crate::wire::address::{ANONYMOUS, Addresses, push_user};
 use crate::wire::challenge::AccountAt;
 use crate::wire::context::settings;

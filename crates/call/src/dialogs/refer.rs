@@ -4,16 +4,16 @@
 use std::str;
 
 use bytes::Bytes;
+use record::{PassedRefer, Side};
 use sip::{Header, Message, Method, NameAddr, Uri};
 use trunk::Party;
 
 use crate::base::identity::Identity;
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::Exchange;
-use crate::record::reject::Answer;
-use crate::record::transfers::PassedRefer;
-use crate::record::{Side, reject};
 use crate::wire::passage::header_lines;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 use crate::wire::user::named;
 
 /// The header lines of a REFER as the peer of `to` gets them. `target` is that peer's Contact.

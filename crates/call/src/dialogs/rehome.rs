@@ -9,17 +9,17 @@ use std::time::Duration;
 
 use dialog::{Dialog, NotNow};
 use machine::Instant;
+use record::{Change, Side};
 use sip::{Message, Method};
 
 use crate::base::hangup::Hangup;
 use crate::base::io::Event;
 use crate::base::scope::{CallTimer, Scope, Waiting};
+use crate::base::sides::Sides;
 use crate::dialogs::exchange::{Exchange, Kind};
 use crate::dialogs::leg::Fallback;
 use crate::dialogs::{Dialogs, Queued};
 use crate::media::Media;
-use crate::record::sides::Sides;
-use crate::record::{Change, Side};
 
 /// The re-INVITEs that give peers our new address or SDP.
 #[derive(Debug, Default)]

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use dialog::RefreshBy;
+use record::{Change, Side};
 use sip::{Framing, Message, Method, Name, Writer};
 
 use crate::base::credentials::is_proof;
@@ -15,7 +16,6 @@ use crate::dialogs::leg::{Ack, Leg};
 use crate::dialogs::message::{Request, quoted, sdp_body};
 use crate::dialogs::{BYE, Dialogs, Queued};
 use crate::media::{Media, digits};
-use crate::record::{Change, Side};
 use crate::wire::challenge::AccountAt;
 use crate::wire::route;
 

@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 use dialog::Reject;
+use record::Side;
 use sip::{Name, Writer};
 
 use crate::base::scope::Scope;
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Exchange, Incoming, Kind, Reply};
 use crate::media::Media;
-use crate::record::Side;
-use crate::record::reject::Answer;
 use crate::wire::description::description;
+use crate::wire::reject::Answer;
 
 impl Dialogs {
     /// Whether a request is a retransmission; if so, resends the last response.

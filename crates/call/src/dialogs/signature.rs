@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use machine::WallTime;
 use passport::{Attestation, Claims, Diversion, Kind, Signer, Token, is_same_number};
+use record::Admit;
 use sip::{Header, Message, Name, Uri};
 use trunk::settings::StirSign;
 use trunk::{Caller, Party, Plan, Resources, Target, international};
 
 use crate::base::identity::Identity;
 use crate::base::outgoing::Outgoing;
-use crate::record::Admit;
 use crate::wire::context::{Context, Secret, settings};
 use crate::wire::passage::may_hear;
 use crate::wire::verstat::{self, ATTESTATION_INFO};

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use env::Sound;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
+use record::{Admit, AttemptEnd, CallRecord, Change, IvrState, Phase, Side};
 use sip::{Framing, Method, OwnedMessage};
 use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
 
@@ -23,12 +24,11 @@ use crate::flow::ivr::{Act, Ivr, IvrEvent};
 use crate::flow::session;
 use crate::media::digits::digit_in;
 use crate::media::{Described, Media, playback};
-use crate::record::live::{CallRecord, Phase};
-use crate::record::reject::Answer;
-use crate::record::{Admit, AttemptEnd, Change, IvrState, Side, reject};
 use crate::setup::dialer::Dialer;
 use crate::setup::invitation::Invitation;
 use crate::wire::description::described;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 
 /// The length of prompt that is replayed after a takeover.
 const REPEATED: Duration = Duration::from_secs(1);

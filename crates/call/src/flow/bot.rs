@@ -2,13 +2,13 @@
 //! target follows, or else the flow's next step.
 
 use env::{Attachment, AttachmentEvent};
+use record::{Attempt, AttemptEnd, Facts};
 
 use super::application::{Next, Runner};
 use super::ivr::{Act, IvrEvent};
 use crate::base::io::RelayChange;
 use crate::base::scope::Waiting;
 use crate::media::playback;
-use crate::record::{Attempt, AttemptEnd, Facts};
 use crate::wire::bot::StreamFacts;
 
 /// The bot that has the call.

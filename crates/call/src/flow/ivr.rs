@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
+use record::IvrState;
 use trunk::{Choice, Connect, Flow, Gather, Name, Queue, Step};
-
-use crate::record::IvrState;
 
 /// The most times that a caller is prompted for the same input.
 const TRIES_MAX: u8 = 3;

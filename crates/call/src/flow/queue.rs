@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use env::Sound;
 use machine::{ClusterTime, Instant};
+use record::QueuePlace;
 use trunk::{Queue, Scope, Target};
 
 use super::application::{Next, Runner};
 use crate::base::scope::Waiting;
-use crate::record::QueuePlace;
 
 /// A caller's time in a queue.
 #[derive(Debug)]

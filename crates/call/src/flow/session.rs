@@ -4,6 +4,7 @@ use crate::media::transcoding::events_for;
 use std::net::IpAddr;
 
 use bytes::Bytes;
+use record::Side;
 use sdp::{Anchor, Codecs, Direction, MediaKind, Origin, Rewrite, Session, Streams};
 use smallvec::SmallVec;
 
@@ -11,8 +12,8 @@ use crate::base::identity::Identity;
 use crate::media::playback::law_of;
 use crate::media::security::Said;
 use crate::media::{Described, Media};
-use crate::record::reject::Answer;
-use crate::record::{Side, reject};
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 
 /// The session id in the `o=` line of its SDP.
 const SESSION: u64 = 1;

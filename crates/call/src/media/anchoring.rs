@@ -1,5 +1,6 @@
 //! Decides whether a call's media goes through the relay, and how many streams it has.
 
+use record::Side;
 use sip::Message;
 use trunk::settings::{Media, MediaMode, Reinvite};
 use trunk::{Party, Plan, Resources};
@@ -7,11 +8,11 @@ use trunk::{Party, Plan, Resources};
 use crate::base::identity::Identity;
 use crate::base::io::Arrival;
 use crate::media::security::{check_late_offer, refused, wish};
-use crate::record::reject::Answer;
-use crate::record::{Side, reject};
 use crate::wire::context::{Context, settings};
 use crate::wire::description::description;
 use crate::wire::ports::STREAMS_MAX;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 use crate::wire::sdp_lines::c_address;
 
 impl super::Media {

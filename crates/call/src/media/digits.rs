@@ -5,6 +5,7 @@
 use std::mem::discriminant;
 
 use env::{Digits, DigitsAs, Law};
+use record::Side;
 use sdp::{Codec, Media, MediaKind, Session};
 use sip::{Message, Method};
 use smallvec::SmallVec;
@@ -13,7 +14,6 @@ use trunk::settings::{Dtmf, Settings};
 use crate::base::identity::Identity;
 use crate::media::playback::law_of;
 use crate::media::security::Said;
-use crate::record::Side;
 
 /// Whether digits may go to a party as events.
 pub(crate) fn takes_events(settings: Option<&Settings>) -> bool {

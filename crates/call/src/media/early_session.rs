@@ -4,14 +4,14 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use dialog::{Answered, Meaning};
 use machine::museum::planted;
+use record::{Flow, Progress, Side};
 use sip::{Message, OwnedMessage};
 
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
+use crate::base::sides::Sides;
 use crate::media::security::Said;
 use crate::media::{Described, Media};
-use crate::record::sides::Sides;
-use crate::record::{Flow, Progress, Side};
 use crate::wire::description::description;
 
 impl Media {

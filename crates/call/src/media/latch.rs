@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use env::{RelayEntry, SideConfig};
 
-use crate::record::sides::Sides;
+use crate::base::sides::Sides;
 
 /// The latching state of one peer.
 #[derive(Clone, Copy, Debug, Default)]

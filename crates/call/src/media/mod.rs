@@ -17,23 +17,23 @@ use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use machine::ClusterTime;
+use record::{Admit, CallRecord, Flow, LegState, Mark, Phase, Ports, Side};
 use sdp::{Anchor, Codecs, Direction, Origin, Rewrite, RewriteError, Session, Streams};
 use sip::OwnedMessage;
 use smallvec::SmallVec;
 
 use crate::base::identity::Identity;
+use crate::base::sides::Sides;
 use crate::media::digits::{Events, has_digits, takes_events, without_events};
 use crate::media::early_session::EarlySession;
 use crate::media::latch::Latch;
 use crate::media::place::Fallback;
 use crate::media::security::{Said, is_secured_as};
 use crate::media::timeout::Inactivity;
-use crate::record::live::{CallRecord, Phase};
-use crate::record::reject::Answer;
-use crate::record::sides::Sides;
-use crate::record::{Admit, Flow, LegState, Mark, Ports, Side, reject};
 use crate::wire::allowed::Choice;
 use crate::wire::interface::MediaPlace;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 use crate::wire::sdp_lines::c_address;
 use crate::wire::sdp_lines::{continued, has_fax, lines_of_media, o_address, o_version, under_version};
 

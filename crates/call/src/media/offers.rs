@@ -1,15 +1,15 @@
 //! SDP for a party that takes only some forms of offer and answer: `media.late_offer` and `media.hold_inactive`.
 
 use bytes::Bytes;
+use record::Side;
 use sdp::{Codecs, Direction, Rewrite, Session};
 use smallvec::SmallVec;
 
 use crate::base::identity::Identity;
 use crate::media::Media;
 use crate::media::security::Said;
-use crate::record::Side;
-use crate::record::reject::{self, Answer};
 use crate::wire::allowed::Choice;
+use crate::wire::reject::{self, Answer};
 
 /// The direction of each stream.
 pub(super) type Directions = SmallVec<[Direction; 2]>;

@@ -4,13 +4,13 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use machine::Instant;
+use record::{Flow, Side};
 use sdp::Anchor;
 
 use crate::base::identity::Identity;
 use crate::base::io::RelayChange;
 use crate::base::scope::Scope;
 use crate::media::Media;
-use crate::record::{Flow, Side};
 use crate::wire::interface::MediaPlace;
 use crate::wire::sdp_lines::c_address;
 

@@ -3,11 +3,11 @@
 use crate::media::transcoding::audio_of;
 use env::AudioCodec;
 use env::{Law, Sound, Speech};
+use record::Side;
 use sdp::Session;
 
 use crate::base::identity::Identity;
 use crate::media::Media;
-use crate::record::Side;
 
 /// The playback of a sound to a side, with the index of its stream. There is none unless the relay has its codec. `source` selects
 /// the SSRC, which also differs in each life of the call.

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use env::{RelayEntry, RelayKind, RelayRemote, RelaySide, SideConfig, SrtpMark, Tap};
+use record::{CallRecord, Change, Flow, LegState, Mark, Phase, Ports, Rehome, Side};
 use sdp::{Direction, Session};
 use sip::{Message, OwnedMessage};
 use smallvec::SmallVec;
@@ -11,11 +12,9 @@ use trunk::settings::Nat;
 use crate::base::identity::Identity;
 use crate::base::io::{RelayChange, TakePorts};
 use crate::base::scope::{Scope, Waiting};
+use crate::base::sides::Sides;
 use crate::media::digits::{conversion, events_heard, to_convert};
 use crate::media::{Media, Negotiation, Relay, latch, names};
-use crate::record::live::{CallRecord, Phase};
-use crate::record::sides::Sides;
-use crate::record::{Change, Flow, LegState, Mark, Ports, Rehome, Side};
 use crate::wire::description::description;
 use crate::wire::ports::STREAMS_MAX;
 use crate::wire::sdp_lines::c_address;

@@ -1,9 +1,9 @@
 //! Corrects the relay's MOS for the codec of the call.
 
+use record::{LegQuality, Side};
 use sdp::{MediaKind, Session};
 
 use crate::media::Media;
-use crate::record::{LegQuality, Side};
 
 impl Media {
     /// The relay's statistics of both sides, with the MOS of the negotiated codec.

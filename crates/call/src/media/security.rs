@@ -5,7 +5,8 @@
 //! branches, so a new owner sends the same ones; if the peer's key is also unchanged, it continues the SRTP stream.
 
 use bytes::Bytes;
-use env::{RelaySide, SideKeys, SrtpCount, SrtpKey, SrtpMark, SrtpSuite};
+use env::{SideKeys, SrtpKey, SrtpSuite};
+use record::{CallId, Flow, Side};
 use sdp::{Crypto, Security, Session, Streams};
 use smallvec::SmallVec;
 use trunk::Bindings;
@@ -14,11 +15,9 @@ use trunk::settings::{Settings, Srtp};
 use crate::base::identity::Identity;
 use crate::media::latch::Latch;
 use crate::media::{Described, Media};
-use crate::record::Flow;
-use crate::record::id::CallId;
-use crate::record::reject::Answer;
-use crate::record::{Count, Mark, Side, reject};
 use crate::wire::context::Context;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 use crate::wire::sdp_lines::{o_address, o_version};
 
 impl Media {
@@ -276,38 +275,6 @@ pub(crate) type Securities = SmallVec<[Security; 2]>;
 
 /// The suites that we offer, the preferred one first: what every peer has, then what is cheaper.
 const OFFERED: [SrtpSuite; 3] = [SrtpSuite::AesCm80, SrtpSuite::AesGcm256, SrtpSuite::AesGcm128];
-
-impl From<Side> for RelaySide {
-    fn from(side: Side) -> RelaySide {
-        match side {
-            Side::Ingress => RelaySide::Ingress,
-            Side::Egress => RelaySide::Egress,
-        }
-    }
-}
-
-impl Mark {
-    /// Converts the relay's mark for a stream.
-    pub fn of(side: Side, stream: u8, mark: SrtpMark) -> Mark {
-        let count = match mark.count {
-            SrtpCount::Sent(ssrc) => Count::Sent(ssrc),
-            SrtpCount::Heard(ssrc) => Count::Heard(ssrc),
-            SrtpCount::Control => Count::Control,
-        };
-        Mark { side, stream, count, value: mark.value }
-    }
-}
-
-impl From<Mark> for SrtpMark {
-    fn from(mark: Mark) -> SrtpMark {
-        let count = match mark.count {
-            Count::Sent(ssrc) => SrtpCount::Sent(ssrc),
-            Count::Heard(ssrc) => SrtpCount::Heard(ssrc),
-            Count::Control => SrtpCount::Control,
-        };
-        SrtpMark { count, value: mark.value }
-    }
-}
 
 /// Whether a caller that offers nothing yet may be called back by the callee's offer. `can`: keys may be agreed on this leg.
 pub(crate) fn check_late_offer(settings: Option<&Settings>, can: bool) -> Result<(), Answer> {

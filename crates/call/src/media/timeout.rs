@@ -6,13 +6,13 @@
 use std::time::Duration;
 
 use machine::{Instant, WallTime};
+use record::Side;
 use sdp::{Direction, Session};
 
 use crate::base::hangup::Hangup;
 use crate::base::io::RelayChange;
 use crate::base::scope::{CallTimer, Scope};
 use crate::media::Media;
-use crate::record::Side;
 
 /// The time without media of one call.
 #[derive(Debug)]

@@ -5,15 +5,15 @@
 
 use bytes::Bytes;
 use env::{Audio, AudioCodec, AudioFormat, DigitMethod, EventFormat};
+use record::Side;
 use sdp::{Codec, MediaKind, Session};
 use trunk::settings::{Dtmf, Settings, Srtp, Transcode};
 
 use crate::base::identity::Identity;
+use crate::base::sides::Sides;
 use crate::media::Media;
 use crate::media::digits::takes_events;
 use crate::media::security::Said;
-use crate::record::Side;
-use crate::record::sides::Sides;
 
 impl Media {
     /// Whether the call may be transcoded at all.

@@ -2,12 +2,12 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use record::Side;
 use sdp::{Direction, Session};
 
 use super::offer::Offer;
 use crate::base::identity::Identity;
 use crate::dialogs::leg::Role;
-use crate::record::Side;
 
 pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>) -> String {
     let (session, began) = (id(identity, "session"), offer.record.began_at.to_rfc3339());

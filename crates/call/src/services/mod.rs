@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use env::{Attachment, AttachmentEvent, FileRecording, Sound};
 use machine::{ClusterTime, Instant};
+use record::{Change, Facts, Flow, Listener, RecordedFile, RecorderLeg, ServiceRecord, Side, recording_name};
 use sip::OwnedMessage;
 use trunk::settings::{Recording, RecordingFormat, SiprecMode};
 use trunk::{Hop, Name, Party, RecorderUri, Word as _};
@@ -22,8 +23,6 @@ use crate::base::io::RelayChange;
 use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::Dialogs;
 use crate::media::{Media, playback};
-use crate::record::services::{Listener, RecordedFile, RecorderLeg, ServiceRecord, recording_name};
-use crate::record::{Change, Facts, Flow, Side};
 use crate::wire::bot::StreamFacts;
 use crate::wire::context::settings;
 use offer::Offer;

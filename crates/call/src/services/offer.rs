@@ -1,6 +1,7 @@
 //! The SDP and the body that a recorder is sent, and the relay's tracks from its answer (RFC 7866 §7.1, §9).
 
 use env::{ForkTrack, RelayRemote, SrtpKey, SrtpSuite};
+use record::{Flow, RecorderLeg, ServiceRecord, Side};
 use sdp::{Crypto, Session};
 
 use super::metadata;
@@ -10,8 +11,6 @@ use crate::media::Media;
 use crate::media::playback::law_of;
 use crate::media::security::our_key;
 use crate::media::transcoding::audio_of;
-use crate::record::services::{RecorderLeg, ServiceRecord};
-use crate::record::{Flow, Side};
 
 /// The state of a call that its recorders are told.
 pub(super) struct Offer<'a> {

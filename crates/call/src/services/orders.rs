@@ -1,5 +1,6 @@
 //! Carries out the orders of the API that concern a call's audio, and notes every order in the record.
 
+use record::{DoneOrder, Listener, Playing, Side};
 use trunk::Name;
 use trunk::settings::Dtmf;
 
@@ -7,8 +8,6 @@ use super::{Serving, millis};
 use crate::base::io::RelayChange;
 use crate::base::order::{Action, Control};
 use crate::media::playback;
-use crate::record::Side;
-use crate::record::services::{DoneOrder, Listener, Playing};
 
 impl Serving<'_> {
     /// Whether an order has been decided.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use dialog::Dialog;
 use env::{Attachment, ForkTrack};
 use machine::Instant;
+use record::{Flow, RecorderLeg, RecorderSession};
 use sip::{Message, Method, OwnedMessage};
 use transaction::{ClientInput, Output as Tx};
 use trunk::{Hop, Host, Transport};
@@ -17,8 +18,6 @@ use super::recorder_requests::{Client, Requests};
 use crate::base::io::{Output, RelayChange};
 use crate::base::scope::Scope;
 use crate::dialogs::message::invite_sent;
-use crate::record::Flow;
-use crate::record::services::{RecorderLeg, RecorderSession};
 use crate::wire::description::description;
 
 #[derive(Debug)]

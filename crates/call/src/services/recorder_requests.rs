@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::{Body, InDialog};
 use machine::{Instant, Machine};
+use record::{Flow, RecorderLeg, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Uri, Writer};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
 
@@ -11,8 +12,6 @@ use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::dialogs::exchange::Response;
 use crate::dialogs::invite::ClientInvite;
-use crate::record::services::RecorderLeg;
-use crate::record::{Flow, Side};
 use crate::wire::next_hop::Heard;
 use crate::wire::route::{self, Branch, Tag};
 

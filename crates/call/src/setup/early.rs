@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::{Answered, Dialog, ReliableOrder};
 use machine::museum::planted;
+use record::{CallRecord, Change, Flow, Progress, Side};
 use sip::{Message, Name, OwnedMessage};
 
 use crate::base::io::Event;
@@ -12,8 +13,6 @@ use crate::dialogs::early_dialogs::EarlyDialogs;
 use crate::dialogs::invite::ClientInvite;
 use crate::media::Media;
 use crate::media::early_session::EarlySession;
-use crate::record::live::CallRecord;
-use crate::record::{Change, Flow, Progress, Side};
 use crate::setup::dialer::Dialer;
 use crate::setup::invitation::{Invitation, Prack};
 use crate::wire::description::description;

@@ -4,15 +4,16 @@
 use bytes::Bytes;
 use dialog::{Dialog, Meaning};
 use machine::museum::planted;
+use record::{Flow, Side};
 use sip::{Method, OwnedMessage};
 
 use crate::base::scope::Waiting;
 use crate::dialogs::exchange::Step;
 use crate::media::security::Said;
-use crate::record::{Flow, Side, reject};
 use crate::setup::early::Ringing;
 use crate::setup::invitation::Prack;
 use crate::wire::description::{described, description};
+use crate::wire::reject;
 
 impl Ringing<'_> {
     /// Handles the caller's PRACK. Its SDP answers the callee's offer, or is a new offer (RFC 3262 §5).

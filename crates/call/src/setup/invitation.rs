@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dialog::DialogState;
 use machine::{Instant, Machine};
+use record::{Flow, Side};
 use sip::{Message, Method, Name, OwnedMessage};
 use transaction::{Answer2xx, InviteServer, Output as Tx, ServerInput};
 
@@ -12,7 +13,6 @@ use crate::base::identity::Identity;
 use crate::base::scope::{OkAgain, Scope};
 use crate::dialogs::exchange::{pump_ok, repeat_until_ack};
 use crate::dialogs::message::Verdict;
-use crate::record::{Flow, Side};
 
 /// How a caller takes provisional responses (RFC 3262).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

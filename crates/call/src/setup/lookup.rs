@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
+use record::{Admit, Change};
+
 use crate::base::io::{Arrival, Findings};
 use crate::base::scope::{Scope, Waiting};
-use crate::record::{Admit, Change};
 use crate::setup::verification;
 
 /// The wait for the results and for the admission, which end in either order.

@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 
 use machine::WallTime;
+use record::Facts;
 use trunk::{LookedUp, Lookups, NumberQuery, Plan, Routing};
 
 use crate::base::io::Arrival;
-use crate::record::Facts;
 use crate::setup::admission::{called_number, priced_caller};
 use crate::wire::context::{Context, settings};
 use crate::wire::header_rules;

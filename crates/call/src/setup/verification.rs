@@ -4,13 +4,12 @@
 use std::str;
 
 use passport::{Attestation, Verstat};
+use record::{Admit, Details, Identified};
 use sip::{Message, Name};
 use trunk::{Caller, Party};
 
 use crate::base::io::{Arrival, Findings};
 use crate::dialogs::signature;
-use crate::record::Admit;
-use crate::record::facts::{Details, Identified};
 use crate::setup::admission::{called_number, with_identities};
 use crate::wire::context::{Context, settings};
 use crate::wire::user::named;
@@ -165,12 +164,11 @@ pub(crate) fn identified(context: &Context, arrival: &Arrival, admit: &Admit) ->
 mod tests {
     use std::sync::Arc;
 
+    use record::{Epoch, Flow, HomeId};
     use sip::{Framing, OwnedMessage};
     use trunk::{Cnam, Emergency, Gateway, Number, Resource, Resources, Transport, Trunk};
 
     use super::*;
-    use crate::record::Flow;
-    use crate::record::id::{Epoch, HomeId};
     use crate::wire::context::Secret;
 
     const CALLER: &str = "+12065550100";

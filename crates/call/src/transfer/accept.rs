@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::Dialog;
 use machine::{Instant, Machine};
+use record::{AddedLeg, Change, Flow, Link, Side};
 use sip::{Message, Method, OwnedMessage};
 use transaction::Answer2xx;
 use trunk::Transport;
@@ -14,10 +15,9 @@ use crate::base::scope::Waiting;
 use crate::dialogs::exchange::pump_ok;
 use crate::dialogs::leg::Leg;
 use crate::media::Described;
-use crate::record::reject::Answer;
-use crate::record::transfers::{AddedLeg, Link};
-use crate::record::{Change, Flow, Side, reject};
 use crate::wire::description::described;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 use crate::wire::route;
 use crate::wire::voucher::Voucher;
 

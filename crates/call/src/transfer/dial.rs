@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::{Answered, Dialog};
 use env::Sound;
+use record::{AddedLeg, Dialling, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
 use trunk::{Chosen, Party, TargetSpec};
 
@@ -17,10 +18,9 @@ use crate::dialogs::leg::Leg;
 use crate::dialogs::message::invite_sent;
 use crate::media::security::Said;
 use crate::media::{Described, playback};
-use crate::record::reject::Answer;
-use crate::record::transfers::{AddedLeg, Dialling};
-use crate::record::{Side, reject};
 use crate::wire::description::described;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 use crate::wire::voucher::Voucher;
 use crate::wire::{placing, route};
 

@@ -6,13 +6,12 @@
 use std::time::Duration;
 
 use machine::Instant;
+use record::{Dialling, Flow, Side};
 use sip::{Framing, Message, Method, OwnedMessage};
 
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::dialogs::invite::{refusal_ack, write_cancel};
-use crate::record::transfers::Dialling;
-use crate::record::{Flow, Side};
 
 #[derive(Debug)]
 pub(super) struct Dialer {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use dialog::CSEQ_BLOCK;
 use machine::Instant;
+use record::{Flow, FormerLeg};
 use sip::{Message, Method};
 use trunk::Party;
 
@@ -14,8 +15,6 @@ use crate::base::scope::Scope;
 use crate::dialogs::leg::{Leg, LegId, Legs};
 use crate::dialogs::message::Request;
 use crate::media::Described;
-use crate::record::Flow;
-use crate::record::transfers::FormerLeg;
 
 #[derive(Debug)]
 pub(super) struct Former {

@@ -26,6 +26,7 @@ use former::Former;
 use machine::Instant;
 use machine::museum::planted;
 use notifier::Notifier;
+use record::{Change, Flow, Side, TransferRecord};
 use refer::Query;
 use sip::{Message, Method, OwnedMessage};
 use swap::Stale;
@@ -36,9 +37,7 @@ use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::Kind;
 use crate::dialogs::leg::Leg;
 use crate::media::Media;
-use crate::record::reject::Answer;
-use crate::record::transfers::TransferRecord;
-use crate::record::{Change, Flow, Side};
+use crate::wire::reject::Answer;
 use crate::wire::voucher::VOUCHER;
 
 pub use replaces::{has_valid_replaces, replaced_call, takes_replaces};

@@ -2,6 +2,7 @@
 
 use dialog::Body;
 use machine::Instant;
+use record::{Side, Subscription};
 use sip::{Message, Method};
 
 use super::dialer::RINGS_MAX;
@@ -9,8 +10,6 @@ use crate::base::scope::Scope;
 use crate::dialogs::leg::Leg;
 use crate::dialogs::message::Request;
 use crate::dialogs::outbound::Outbound;
-use crate::record::Side;
-use crate::record::transfers::Subscription;
 
 /// One subscription. It has one NOTIFY in progress at a time, so that they arrive in order.
 #[derive(Debug)]

@@ -2,11 +2,10 @@
 //! NOTIFYs (RFC 3515 §2.4.6), and sends a retransmitted REFER as a retransmission too.
 
 use machine::museum::planted;
+use record::{PassedRefer, Side};
 
 use super::Transferring;
-use crate::record::Side;
-use crate::record::reject::Answer;
-use crate::record::transfers::PassedRefer;
+use crate::wire::reject::Answer;
 
 impl Transferring<'_> {
     /// Queues the REFER of an exchange for the other leg, if its sender may call the number.

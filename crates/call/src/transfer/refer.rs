@@ -3,6 +3,7 @@
 use crate::dialogs::outbound::Outbound;
 use bytes::Bytes;
 use machine::Instant;
+use record::{Flow, Side, Subscription};
 use sip::{Framing, Message, Method, Name, NameAddr, OwnedMessage, Scheme, decode, response_to};
 use trunk::Party;
 use trunk::settings::TransferMode;
@@ -13,10 +14,8 @@ use super::notifier::Notifier;
 use super::replaces::Replaces;
 use crate::dialogs::exchange::{Reply, Sent};
 use crate::dialogs::refer::{is_refer_to, refer_to};
-use crate::record::reject::Answer;
-use crate::record::transfers::Subscription;
-use crate::record::{Flow, Side};
 use crate::wire::passage::header_lines;
+use crate::wire::reject::Answer;
 use crate::wire::user::named;
 use crate::wire::voucher::Voucher;
 

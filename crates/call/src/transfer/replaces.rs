@@ -1,10 +1,10 @@
 //! The Replaces header field (RFC 3891 §6.1).
 
 use dialog::DialogState;
+use record::CallId;
 use sip::Message;
 use trunk::Party;
 
-use crate::record::id::CallId;
 use crate::wire::context::{Context, settings};
 use crate::wire::route;
 

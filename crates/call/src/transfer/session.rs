@@ -1,13 +1,14 @@
 //! SDP for transfers: the remaining party's session as a new leg is offered it, and the reverse (RFC 3264 §8, RFC 3725).
 
 use bytes::Bytes;
+use record::Side;
 use sdp::{Codecs, Direction, Rewrite, Session};
 
 use crate::base::identity::Identity;
 use crate::media::Media;
 use crate::media::security::Said;
-use crate::record::reject::Answer;
-use crate::record::{Side, reject};
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 
 /// A description without its hold, which concerned the leg that leaves.
 pub(super) fn resumed(body: &Bytes) -> Bytes {

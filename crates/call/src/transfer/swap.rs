@@ -1,6 +1,7 @@
 //! The replacement of a leg, and the re-INVITEs that fit the two sessions to each other afterwards.
 
 use dialog::Role;
+use record::{AddedLeg, Change, Flow, Link, Replacement, Side};
 use sip::Method;
 use trunk::Party;
 
@@ -10,10 +11,8 @@ use crate::base::identity::Identity;
 use crate::base::scope::Waiting;
 use crate::dialogs::leg::Leg;
 use crate::media::{Described, Media};
-use crate::record::Flow;
-use crate::record::reject::Answer;
-use crate::record::transfers::{AddedLeg, Link, Replacement};
-use crate::record::{Change, Side, reject};
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 
 /// The sides whose SDP may not fit the other side's since a replacement: the remaining one, then the new one.
 #[derive(Debug, Default)]

@@ -4,7 +4,7 @@ use sdp::{Codec, CodecList, Media, MediaKind, Session, Streams};
 use smallvec::SmallVec;
 use trunk::settings::{self, Dtmf};
 
-use crate::record::reject::{self, Answer};
+use crate::wire::reject::{self, Answer};
 
 /// The settings of both parties that affect SDP.
 pub(crate) struct Allowed<'a> {

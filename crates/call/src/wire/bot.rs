@@ -1,9 +1,9 @@
 //! The description of a WebSocket stream, as its peer is told it.
 
 use env::MediaStream;
+use record::CallId;
 use trunk::{Name, ServiceUrl};
 
-use crate::record::id::CallId;
 use crate::wire::context::Context;
 
 /// The facts of a call for its streams.

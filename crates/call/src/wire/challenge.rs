@@ -3,10 +3,9 @@
 //! challenge from any other party counts as a refusal.
 
 use auth::{Offered, Scheme};
+use record::Challenged;
 use sip::{Authorization, Credentials, Message, Name, Writer};
 use trunk::{Party, Target};
-
-use crate::record::Challenged;
 
 /// The most challenges answered per target: the first, and those with a stale nonce. Servers behind one name that do
 /// not share nonces may report a stale nonce several times in a row.
@@ -29,30 +28,6 @@ impl AccountAt {
         let Party::Gateway { name } = &target.party else { return None };
         let registered = target.registered.as_ref().map(|registered| registered.user.clone());
         Some(Self { gateway: name.clone(), registered })
-    }
-}
-
-impl Challenged {
-    /// The number of consecutive requests that answered the peer's challenges, including this one.
-    pub(crate) const fn answers(&self) -> u8 {
-        self.answers & 0xf
-    }
-
-    /// `nc=` of the INVITE: how often its nonce was used, this included (RFC 7616 §3.4).
-    pub(crate) const fn count(&self) -> u32 {
-        (self.answers >> 4) as u32 + 1
-    }
-
-    /// The same nonce goes into another INVITE.
-    pub(crate) fn use_again(&mut self) {
-        self.answers = self.answers.saturating_add(0x10);
-    }
-
-    /// Continues the counters of `had`, an answered challenge whose nonce was reported stale.
-    pub fn after(mut self, had: &Challenged) -> Challenged {
-        let uses = if self.nonce == had.nonce { (had.answers & 0xf0).saturating_add(0x10) } else { 0 };
-        self.answers = uses | (had.answers() + 1);
-        self
     }
 }
 

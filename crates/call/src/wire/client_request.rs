@@ -5,11 +5,10 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use machine::museum::planted;
+use record::{CallId, Challenged, Flow};
 use sip::{Contact, Message, Method, Name, NameAddr, Uri, Writer, push_number};
 use trunk::{Host, SipTarget, Transport};
 
-use crate::record::id::CallId;
-use crate::record::{Challenged, Flow};
 use crate::wire::challenge::{self, ChallengedRequest};
 use crate::wire::context::Context;
 use crate::wire::{header_rules, route};
@@ -322,10 +321,10 @@ fn push_contacts(out: &mut Vec<u8>, what: &Registering<'_>) {
 mod tests {
     use std::sync::Arc;
 
+    use record::{Epoch, HomeId};
     use sip::Framing;
 
     use super::*;
-    use crate::record::id::{Epoch, HomeId};
     use crate::wire::context::Secret;
 
     fn context() -> Context {

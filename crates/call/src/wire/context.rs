@@ -4,11 +4,11 @@ use std::hash::Hasher;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use record::{Epoch, HomeId};
 use siphasher::sip128::{Hasher128, SipHasher24};
 use trunk::settings::Settings;
 use trunk::{Bindings, Hop, Ours, Party, Resources, Transport, Trunk};
 
-use crate::record::id::{Epoch, HomeId};
 use crate::wire::interface::Interface;
 
 /// State shared by all calls of one home, at one version of the resources.

@@ -4,10 +4,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use record::Flow;
 use sip::{push_host_port, push_number};
 use trunk::{Name, Party, Transport};
 
-use crate::record::Flow;
 use crate::wire::context::{Context, settings};
 
 /// One bound signalling address of a home, with the addresses that go with it.

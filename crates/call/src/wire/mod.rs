@@ -19,6 +19,7 @@ pub(crate) mod placing;
 pub(crate) mod ports;
 pub(crate) mod redirect;
 pub(crate) mod region;
+pub mod reject;
 pub mod route;
 pub(crate) mod sdp_lines;
 pub(crate) mod shown;

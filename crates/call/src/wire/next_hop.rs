@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use dialog::DialogState;
 use machine::museum::planted;
+use record::Flow;
 use sip::{Message, Rport, Scheme, Uri, Via};
 use trunk::settings::{Nat, Settings};
 use trunk::{Hop, Party, Resources, Target, Transport, Wanted, Word as _};
 
-use crate::record::Flow;
 use crate::wire::context::{Context, settings};
 use crate::wire::description::description;
 use crate::wire::sdp_lines::c_address;

@@ -4,10 +4,10 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
+use record::InviteKey;
 use sip::{Framing, Message, Method, Name, Writer};
 use trunk::{Party, TargetSpec};
 
-use crate::record::InviteKey;
 use crate::wire::context::{Context, Secret};
 use crate::wire::voucher::Voucher;
 

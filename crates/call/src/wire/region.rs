@@ -2,8 +2,8 @@
 
 use trunk::{Party, Plan, Resources};
 
-use crate::record::reject::{self, Answer};
 use crate::wire::context::Context;
+use crate::wire::reject::{self, Answer};
 
 /// Removes the targets that this home cannot call. Refuses the call if none is left or the caller is outside its
 /// region, but never an emergency call (I-27). A node that does not enforce regions only returns warnings for the

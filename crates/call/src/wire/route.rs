@@ -3,10 +3,9 @@
 //! Our branch is `z9hG4bKb`, 16 digits of call id and 16 of digest; a tag is 16 digits of call id, `i` or `e`, and 16
 //! of digest. The digests are keyed, so guessing a call id does not yield a valid tag.
 
+use record::{CallId, InviteKey, Side, hex};
 use sip::{Message, StartLine};
 
-use crate::record::id::{CallId, hex};
-use crate::record::{InviteKey, Side};
 use crate::wire::context::Secret;
 
 const BRANCH: &[u8] = b"z9hG4bKb";

@@ -1,9 +1,8 @@
 //! The caller ID in an outgoing INVITE: number and name, and further details if the callee is a customer.
 
+use record::Admit;
 use trunk::settings::Settings;
 use trunk::{Caller, Presented};
-
-use crate::record::Admit;
 
 /// The caller ID in an outgoing INVITE.
 pub(crate) struct Shown {

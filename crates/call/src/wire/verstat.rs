@@ -2,10 +2,10 @@
 //! send them and as a PBX gets them.
 
 use passport::{Attestation, Verstat, is_same_number};
+use record::Details;
 use sip::{Message, Name, NameAddr};
 use trunk::settings::{Identity, ShowAttestation};
 
-use crate::record::Details;
 use crate::wire::user::named;
 
 /// The header field with the attestation level (3GPP TS 24.229 §7.2.18).

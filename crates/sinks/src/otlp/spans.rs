@@ -3,9 +3,9 @@
 //!
 //! The ids follow from the call's record, so that each node which has had a call names its trace alike.
 
-use call::{CallRecord, Cdr, CdrAttempt, Flow, HangupBy, LegQuality, Phase};
 use machine::WallTime;
 use node::EndedCall;
+use record::{CallRecord, Cdr, CdrAttempt, Flow, HangupBy, LegQuality, Phase};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use sip::{Host, Uri};
@@ -246,7 +246,7 @@ impl Attributes {
 mod tests {
     use std::sync::Arc;
 
-    use call::{CallId, Facts, InviteKey, NodeId, Refuse};
+    use record::{CallId, Facts, InviteKey, NodeId, Refuse};
     use trunk::Name;
 
     use super::*;

@@ -1,5 +1,6 @@
 //! The target `lookup:`: a web service is sent the facts of the call, and answers with targets or a refusal.
 
+use record::{Attempt, AttemptEnd, Facts, Side};
 use serde::Deserialize;
 use serde_json::json;
 use sip::Message;
@@ -8,9 +9,8 @@ use trunk::{Chosen, InFlow, ServiceUrl, Target, TargetSpec};
 use super::{Dialer, Dialled};
 use crate::base::io::{Output, Question};
 use crate::base::scope::{CallTimer, Scope};
-use crate::record::reject::Answer;
-use crate::record::{Attempt, AttemptEnd, Facts, Side};
 use crate::wire::next_hop::target_address;
+use crate::wire::reject::Answer;
 
 /// The answer of a web service. Unknown keys are ignored.
 #[derive(Deserialize)]

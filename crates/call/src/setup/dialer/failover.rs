@@ -3,6 +3,7 @@
 use std::str;
 
 use machine::museum::planted;
+use record::{Attempt, AttemptEnd, Challenged, Change, Side};
 use sip::{Message, OwnedMessage};
 use trunk::{Party, Target};
 
@@ -10,14 +11,14 @@ use crate::base::identity::Identity;
 use crate::base::scope::{CallTimer, Scope};
 use crate::dialogs::message::Verdict;
 use crate::media::Media;
-use crate::record::reject::Answer;
-use crate::record::{Attempt, AttemptEnd, Challenged, Change, Side, reject};
 use crate::setup::dialer::{Dialer, End};
 use crate::wire::challenge::{ANSWERS_MAX, is_stale, lines, topmost};
 use crate::wire::context::settings;
 use crate::wire::forwarding::Redirection;
 use crate::wire::number_parameters::pass_called;
 use crate::wire::redirect::offered;
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 
 impl Dialer {
     /// Notes the end of the current attempt. Gives whether it was open. A response that comes later still needs its ACK.

@@ -1,10 +1,9 @@
 //! Failover between the hosts of one target (RFC 3263 §4.3). Unlike failover between targets, it keeps the party, its
 //! slot and its credentials.
 
+use record::{CallRecord, Tried};
 use smallvec::SmallVec;
 use trunk::Hop;
-
-use crate::record::live::{CallRecord, Tried};
 
 /// The position in a target's host list. After a takeover it is derived from the results of earlier attempts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,10 +45,10 @@ fn has_failed(tried: &Tried) -> bool {
 #[cfg(test)]
 mod tests {
     use machine::WallTime;
+    use record::AttemptEnd;
     use trunk::{Name, Party, Transport};
 
     use super::*;
-    use crate::record::AttemptEnd;
 
     fn hops(passed: u16, count: u16) -> Vec<u16> {
         let hop = |port| Hop { transport: Transport::Udp, address: ([192, 0, 2, 1], port).into() };

@@ -13,6 +13,7 @@ use std::time::Duration;
 use dialog::{Dialog, DialogState};
 use machine::WallTime;
 use machine::museum::planted;
+use record::{Admit, Attempt, AttemptEnd, CallRecord, Challenged, Change, Flow, Limited, Side};
 use sip::{Framing, Message, Method, OwnedMessage};
 use smallvec::SmallVec;
 use transaction::{ClientInput, InviteClient, Output as Tx};
@@ -22,6 +23,7 @@ use crate::base::identity::Identity;
 use crate::base::io::Output;
 use crate::base::outgoing::Outgoing;
 use crate::base::scope::{CallTimer, Scope, Waiting};
+use crate::base::sides::Sides;
 use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::AbandonedInvite;
 use crate::dialogs::early_dialogs::EarlyDialogs;
@@ -31,15 +33,13 @@ use crate::dialogs::message::{invite_sent, session_request};
 use crate::dialogs::new_invite;
 use crate::media::Media;
 use crate::media::early_session::Early;
-use crate::record::live::CallRecord;
-use crate::record::reject::Answer;
-use crate::record::sides::Sides;
-use crate::record::{Admit, Attempt, AttemptEnd, Challenged, Change, Flow, Limited, Side, reject};
 use crate::setup::dialer::host_failover::HostFailover;
 use crate::setup::lookup::Lookup;
 use crate::wire::challenge::AccountAt;
 use crate::wire::context::settings;
 use crate::wire::next_hop::{rings_at, target_address};
+use crate::wire::reject;
+use crate::wire::reject::Answer;
 
 /// What the call must do for its dialer.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! One of something for each side of a call.
 
-use crate::record::Side;
+use record::Side;
 
 /// One for the caller's side and one for the callee's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -6,11 +6,11 @@
 use bytes::Bytes;
 use dialog::{DialogState, LocalCseq, Role};
 
-use crate::record::LegState;
+use crate::LegState;
 
 impl LegState {
     /// The far end for the caller that has this leg, with the SDP that the IVR was given and its own.
-    pub(crate) fn of_application(&self, call_id: &[u8], local_sdp: &Bytes, remote_sdp: &Bytes) -> LegState {
+    pub fn of_application(&self, call_id: &[u8], local_sdp: &Bytes, remote_sdp: &Bytes) -> LegState {
         let flow = self.flow.of_application();
         let dialog = DialogState {
             role: Role::Uac,

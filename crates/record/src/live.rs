@@ -2,7 +2,7 @@
 //!
 //! `State::apply` and `Call::restore` share this code, so a new owner sees exactly what was committed.
 
-use crate::record::services::{QueuePlace, ServiceRecord};
+use crate::services::{QueuePlace, ServiceRecord};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::{Forwarded, Name, Party, Plan, Redirected, Slot, Target};
 
-use crate::record::id::{CallId, Epoch, HomeId};
-use crate::record::transfers::{Replacement, TransferRecord};
-use crate::record::{
+use crate::id::{CallId, Epoch, HomeId};
+use crate::transfers::{Replacement, TransferRecord};
+use crate::{
     Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, IvrState, LegState, Mark, Progress, Side, Update,
 };
 
@@ -284,7 +284,7 @@ impl CallRecord {
 
     /// Whether exactly one early dialog has SDP, and the caller cannot have received other SDP before it, either from
     /// an earlier attempt or from an owner between the first and that of `epoch`.
-    pub(crate) fn is_described_once(&self, epoch: Epoch) -> bool {
+    pub fn is_described_once(&self, epoch: Epoch) -> bool {
         let (Phase::Ringing { early, .. }, [before @ .., current]) = (&self.phase, &self.attempts[..]) else {
             return false;
         };
@@ -296,7 +296,7 @@ impl CallRecord {
     }
 
     /// The number of times that the current target has refused an offer with 488.
-    pub(crate) fn refusals(&self) -> u8 {
+    pub fn refusals(&self) -> u8 {
         let Some((current, before)) = self.attempts.split_last() else { return 0 };
         let before = before.iter().rev().take_while(|tried| tried.target == current.target);
         u8::try_from(before.filter(|tried| tried.ended.is_some_and(|end| end.status == 488)).count())
@@ -304,7 +304,7 @@ impl CallRecord {
     }
 
     /// The first of the attempts that went to the current one's target in a row: they are one call there.
-    pub(crate) fn first_attempt(&self) -> u16 {
+    pub fn first_attempt(&self) -> u16 {
         let Some(current) = self.attempts.last() else { return self.attempt };
         let before = self.attempts.iter().rev().skip(1).take_while(|tried| tried.target == current.target);
         self.attempt.saturating_sub(u16::try_from(before.count()).unwrap_or(u16::MAX))

@@ -7,29 +7,32 @@ use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::{Name, RecorderUri, Scope, ServiceUrl};
 
-use crate::record::{Flow, Side};
+use crate::{Flow, Side};
 
 /// All that a successor needs to continue the services of a call. Their times count from `began`.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
 pub struct ServiceRecord {
     /// The time of the first commit.
     #[serde(index = 1)]
-    pub(crate) began: ClusterTime,
+    pub began: ClusterTime,
     /// The same by the wall clock.
     #[serde(index = 2)]
-    pub(crate) began_at: WallTime,
+    pub began_at: WallTime,
     /// The last number that an attachment was given.
     #[serde(index = 3)]
-    pub(crate) numbered: u16,
+    pub numbered: u16,
     /// The parties whose `[recording]` has been applied, each with its tenant.
     #[serde(index = 4, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) parties: Vec<(Name, Option<Name>)>,
+    pub parties: Vec<(Name, Option<Name>)>,
+    /// The recordings in the storage.
     #[serde(index = 5, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) files: Vec<RecordedFile>,
+    pub files: Vec<RecordedFile>,
+    /// The SIPREC recorders.
     #[serde(index = 6, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) recorders: Vec<RecorderLeg>,
+    pub recorders: Vec<RecorderLeg>,
+    /// The listen-only streams.
     #[serde(index = 7, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) listeners: Vec<Listener>,
+    pub listeners: Vec<Listener>,
     /// Whether recorders, files and listeners get no audio.
     #[serde(index = 8)]
     pub is_paused: bool,
@@ -39,8 +42,9 @@ pub struct ServiceRecord {
     /// Events for the CDR.
     #[serde(index = 10, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<String>,
+    /// The prompt that is playing.
     #[serde(index = 11, skip_serializing_if = "Option::is_none")]
-    pub(crate) playing: Option<Playing>,
+    pub playing: Option<Playing>,
 }
 
 impl ServiceRecord {
@@ -52,33 +56,40 @@ impl ServiceRecord {
 
 /// A recording in the storage.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
-pub(crate) struct RecordedFile {
+pub struct RecordedFile {
+    /// Its number among the call's attachments.
     #[serde(index = 1)]
     pub number: u16,
+    /// Its name in the storage.
     #[serde(index = 2)]
     pub name: String,
+    /// Its start, counted from [`ServiceRecord::began`].
     #[serde(index = 3)]
     pub began_ms: u64,
+    /// Whether the call must not continue without it.
     #[serde(index = 4)]
     pub is_required: bool,
 }
 
 /// The dialog with one SIPREC recorder.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
-pub(crate) struct RecorderLeg {
+pub struct RecorderLeg {
     /// From which its Call-ID, tag and SRTP keys follow.
     #[serde(index = 1)]
     pub number: u16,
     /// The party whose recorder it is.
     #[serde(index = 2)]
     pub party: Name,
+    /// The recorder's address.
     #[serde(index = 3)]
     pub uri: RecorderUri,
     /// The recorders that follow if it fails.
     #[serde(index = 4, skip_serializing_if = "Vec::is_empty")]
     pub fallbacks: Vec<RecorderUri>,
+    /// Whether the call must not continue without it.
     #[serde(index = 5)]
     pub is_required: bool,
+    /// Whether SRTP is offered to it.
     #[serde(index = 6)]
     pub wants_srtp: bool,
     /// The CSeq of our last request, committed before that is sent.
@@ -94,9 +105,11 @@ pub(crate) struct RecorderLeg {
 
 /// What has been agreed with a recorder.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
-pub(crate) struct RecorderSession {
+pub struct RecorderSession {
+    /// The dialog with the recorder.
     #[serde(index = 1)]
     pub dialog: DialogState,
+    /// The transport and addresses of that dialog.
     #[serde(index = 2)]
     pub flow: Flow,
     /// Its last SDP.
@@ -109,11 +122,14 @@ pub(crate) struct RecorderSession {
 
 /// A listen-only WebSocket stream.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
-pub(crate) struct Listener {
+pub struct Listener {
+    /// Its number among the call's attachments.
     #[serde(index = 1)]
     pub number: u16,
+    /// The WebSocket URL.
     #[serde(index = 2)]
     pub url: ServiceUrl,
+    /// Which of the two sides' audio it receives.
     #[serde(index = 3)]
     pub tracks: [bool; 2],
     /// The tenant that has attached it.
@@ -123,15 +139,20 @@ pub(crate) struct Listener {
 
 /// A prompt that the API plays.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
-pub(crate) struct Playing {
+pub struct Playing {
+    /// Its number among the call's attachments.
     #[serde(index = 1)]
     pub number: u16,
+    /// The side that it is played to.
     #[serde(index = 2)]
     pub to: Side,
+    /// The prompt's name.
     #[serde(index = 3)]
     pub name: String,
+    /// The tenant whose prompts are searched for that name.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<Name>,
+    /// Its start, counted from [`ServiceRecord::began`].
     #[serde(index = 5)]
     pub began_ms: u64,
 }
@@ -139,7 +160,7 @@ pub(crate) struct Playing {
 /// An order of the API that the call has decided.
 #[derive(Clone, Debug, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
 pub struct DoneOrder {
-    /// As in [`crate::Control`].
+    /// As in `call::Control`.
     #[serde(index = 1)]
     pub id: u64,
     /// Its position among the call's orders, from 1.
@@ -166,7 +187,7 @@ pub struct QueuePlace {
 pub fn recording_name(
     started_at: WallTime,
     tenant: Option<&str>,
-    call: crate::record::id::CallId,
+    call: crate::id::CallId,
     extension: &str,
 ) -> String {
     let time = started_at.to_rfc3339();

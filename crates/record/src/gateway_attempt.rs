@@ -3,8 +3,8 @@
 use machine::WallTime;
 use trunk::Name;
 
-use crate::record::HangupBy;
-use crate::record::cdr::{Cdr, CdrAttempt};
+use crate::HangupBy;
+use crate::cdr::{Cdr, CdrAttempt};
 
 /// One INVITE to a gateway, and its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,8 +152,8 @@ mod tests {
     use trunk::Party;
 
     use super::*;
-    use crate::record::id::{CallId, NodeId};
-    use crate::record::{Facts, InviteKey, Refuse};
+    use crate::id::{CallId, NodeId};
+    use crate::{Facts, InviteKey, Refuse};
 
     /// A call whose attempts take 3 s each, written as `a 503, b 180 200`. It ends with the last, or a minute after a 200.
     fn call(attempts: &str, hangup_by: HangupBy) -> Cdr {

@@ -3,7 +3,7 @@
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::{Name, Party};
 
-use crate::record::Admit;
+use crate::Admit;
 
 /// The trunk that another trunk called.
 #[derive(Clone, Debug, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
@@ -21,7 +21,7 @@ pub struct CdrCallee {
 
 impl CdrCallee {
     /// The first of the called parties that is another trunk than the caller; `None` for a call from a gateway.
-    pub(super) fn among<'a>(
+    pub(crate) fn among<'a>(
         admit: &Admit,
         called: impl Iterator<Item = &'a Party>,
     ) -> Option<Box<CdrCallee>> {
@@ -31,7 +31,7 @@ impl CdrCallee {
     }
 
     /// The callee of a call that was refused because the called trunk is full.
-    pub(super) fn full(admit: &Admit) -> Option<Box<CdrCallee>> {
+    pub(crate) fn full(admit: &Admit) -> Option<Box<CdrCallee>> {
         let mut callee = CdrCallee::among(admit, admit.plan.targets.iter().take(1).map(|it| &it.party))?;
         // A caller ID that is not the caller's own would have been replaced.
         callee.is_withheld |= admit.caller.restricted_to.is_some();

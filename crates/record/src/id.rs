@@ -50,7 +50,7 @@ impl fmt::Display for CallId {
 }
 
 /// 16 hexadecimal digits.
-pub(crate) fn hex(n: u64) -> [u8; 16] {
+pub fn hex(n: u64) -> [u8; 16] {
     let mut out = [0; 16];
     for (shift, digit) in (0..16).rev().zip(&mut out) {
         let nibble = (n >> (shift * 4)) as u8 & 0xF;

@@ -1,18 +1,21 @@
-//! The commands that a call proposes to a quorum, and their outcomes.
+//! The stored types of a call: its record, the commands that change it, their outcomes, and its CDR.
 //!
-//! docs/formats.md describes how to add a field or a variant.
+//! `call` proposes the commands and `cluster` applies them; neither depends on the other. docs/internals/storage.md
+//! describes how to add a field or a variant.
+//!
+//! Absent by design: SIP messages and timers.
 
 mod application;
-pub(crate) mod callee;
-pub(crate) mod cdr;
-pub(crate) mod facts;
-pub(crate) mod gateway_attempt;
-pub(crate) mod id;
-pub(crate) mod live;
-pub mod reject;
-pub(crate) mod services;
-pub(crate) mod sides;
-pub(crate) mod transfers;
+mod callee;
+mod cdr;
+mod facts;
+mod gateway_attempt;
+mod id;
+pub mod limit;
+mod live;
+mod relay;
+mod services;
+mod transfers;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -25,11 +28,21 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use smallvec::SmallVec;
 use trunk::{Caller, Name, Party, Plan, Target, Transport};
 
-pub use crate::record::facts::{Details, Facts, Identified};
-use crate::record::id::CallId;
-pub use crate::record::services::{DoneOrder, QueuePlace, ServiceRecord, recording_name};
-use crate::record::transfers::Replacement;
-use crate::record::transfers::TransferRecord;
+pub use passport::{Attestation, Verstat};
+
+pub use crate::callee::CdrCallee;
+pub use crate::cdr::{Cdr, CdrAttempt, CdrRedirect};
+pub use crate::facts::{Details, Facts, Identified};
+pub use crate::gateway_attempt::{AttemptResult, GatewayAttempt};
+pub use crate::id::{CallId, Epoch, HomeId, Incarnation, NodeId, hex};
+pub use crate::live::{CallRecord, Moments, Phase, Tried, slots_for, uncounted};
+pub use crate::services::{
+    DoneOrder, Listener, Playing, QueuePlace, RecordedFile, RecorderLeg, RecorderSession, ServiceRecord,
+    recording_name,
+};
+pub use crate::transfers::{
+    AddedLeg, Dialling, FormerLeg, Link, PassedRefer, Replacement, Subscription, TransferRecord,
+};
 
 /// The transport, addresses and connection of a leg's messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -51,7 +64,7 @@ impl Flow {
     }
 
     /// That flow, for a caller with this one. Its port is that of the discard service (RFC 863).
-    pub(crate) fn of_application(self) -> Flow {
+    pub fn of_application(self) -> Flow {
         let nowhere: IpAddr =
             if self.local.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
         Flow { remote: SocketAddr::new(nowhere, 9), connection: 0, ..self }
@@ -69,12 +82,12 @@ impl Flow {
     }
 
     /// Whether the transport retransmits by itself (RFC 3261 §17.1.1.2).
-    pub(crate) fn is_reliable(&self) -> bool {
+    pub fn is_reliable(&self) -> bool {
         self.transport != Transport::Udp
     }
 
     /// Whether SRTP keys may be sent along it.
-    pub(crate) fn is_confidential(&self) -> bool {
+    pub fn is_confidential(&self) -> bool {
         self.transport == Transport::Tls || self.is_internal()
     }
 }
@@ -271,7 +284,7 @@ pub struct Attempt {
 
 impl Attempt {
     /// An attempt without a challenge, a demanded interval or new targets.
-    pub(crate) const fn plain(number: u16, from_target: u16, ended: AttemptEnd) -> Attempt {
+    pub const fn plain(number: u16, from_target: u16, ended: AttemptEnd) -> Attempt {
         Attempt { number, from_target, ended, session_expires: None, challenge: None, onward: Vec::new() }
     }
 
@@ -312,6 +325,30 @@ pub struct Challenged {
     /// the earlier ones with the same nonce.
     #[serde(index = 7)]
     pub answers: u8,
+}
+
+impl Challenged {
+    /// The number of consecutive requests that answered the peer's challenges, including this one.
+    pub const fn answers(&self) -> u8 {
+        self.answers & 0xf
+    }
+
+    /// `nc=` of the INVITE: how often its nonce was used, this included (RFC 7616 §3.4).
+    pub const fn count(&self) -> u32 {
+        (self.answers >> 4) as u32 + 1
+    }
+
+    /// The same nonce goes into another INVITE.
+    pub fn use_again(&mut self) {
+        self.answers = self.answers.saturating_add(0x10);
+    }
+
+    /// Continues the counters of `had`, an answered challenge whose nonce was reported stale.
+    pub fn after(mut self, had: &Challenged) -> Challenged {
+        let uses = if self.nonce == had.nonce { (had.answers & 0xf0).saturating_add(0x10) } else { 0 };
+        self.answers = uses | (had.answers() + 1);
+        self
+    }
 }
 
 /// The result of an attempt.
@@ -393,7 +430,8 @@ pub struct Confirm {
 }
 
 impl Confirm {
-    pub(crate) const fn leg(&self, side: Side) -> &LegState {
+    /// The leg of a side.
+    pub const fn leg(&self, side: Side) -> &LegState {
         match side {
             Side::Ingress => &self.ingress,
             Side::Egress => &self.egress,

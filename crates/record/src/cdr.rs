@@ -5,10 +5,10 @@ use machine::museum::planted;
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::{Direction, Name, Party, Price, Rated, Resources, Scope, Tariff};
 
-use crate::record::callee::CdrCallee;
-use crate::record::id::{CallId, NodeId};
-use crate::record::live::{CallRecord, Phase, Tried};
-use crate::record::{Admit, End, Facts, HangupBy, LegQuality, Limited, Refuse, Side, reject};
+use crate::callee::CdrCallee;
+use crate::id::{CallId, NodeId};
+use crate::live::{CallRecord, Phase, Tried};
+use crate::{Admit, End, Facts, HangupBy, LegQuality, Limited, Refuse, Side, limit};
 
 /// One attempt of a call.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -350,10 +350,10 @@ impl Cdr {
 
     /// The CDR of a call that a limit refused at admission.
     pub fn limited(id: CallId, admit: &Admit, limited: &Limited, resources: &Resources, node: NodeId) -> Cdr {
-        let answer = reject::limited(limited, resources, &admit.plan);
+        let refusal = limit::refusal(limited, resources, &admit.plan);
         let mut cdr = Cdr::begin(id, admit, (node, node));
-        cdr.sip_status = answer.status;
-        cdr.reason = answer.text;
+        cdr.sip_status = refusal.status;
+        cdr.reason = refusal.text;
         cdr.callee = limited.egress.then(|| CdrCallee::full(admit)).flatten();
         cdr
     }

@@ -1,10 +1,8 @@
 //! Maps every refusal to one response (status, Warning, Reason and Retry-After), with one total function for each kind
 //! of cause.
 
-use trunk::settings::Answers;
-use trunk::{Plan, Reject, Resources, Scope, Side};
-
-use crate::record::{Limited, LimitedBy};
+use record::{Limited, limit};
+use trunk::{Plan, Reject, Resources};
 
 /// A locally generated final response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +55,13 @@ impl Answer {
     }
 }
 
+impl From<limit::Refusal> for Answer {
+    fn from(refusal: limit::Refusal) -> Answer {
+        let limit::Refusal { status, text, retry_after_s, q850 } = refusal;
+        Answer { retry_after_s, q850, ..Answer::new(status, text) }
+    }
+}
+
 /// The response to a call that policy refuses.
 pub fn policy(reject: &Reject) -> Answer {
     let text = reject.to_string();
@@ -81,7 +86,7 @@ pub fn policy(reject: &Reject) -> Answer {
         | Reject::Destination { .. }
         | Reject::CallerIdForeign { .. }
         | Reject::CallerIdMissing => Answer::new(403, text),
-        Reject::Full { side, answers, .. } => full(text, *side, answers),
+        Reject::Full { side, answers, .. } => limit::full(text, *side, answers).into(),
         Reject::RatePerMinute { retry_after_s, .. } => {
             Answer::new(503, text).retry_after((*retry_after_s).clamp(1, 60))
         }
@@ -113,70 +118,7 @@ pub fn outside_region(why: String) -> Answer {
 
 /// The response to a call that a limit refuses: the default, or the one that the limit's owner configured.
 pub fn limited(limited: &Limited, resources: &Resources, plan: &Plan) -> Answer {
-    let Limited { kind, scope, limit, egress, retry_after_s } = limited;
-    match kind {
-        LimitedBy::Concurrent => {
-            let side = if *egress { Side::Egress } else { Side::Ingress };
-            let text = format!("limits.concurrent: {scope} carries {limit} calls already");
-            let owner = owner(limited, side, plan).map(|owner| resources.full(owner, side));
-            match &owner {
-                Some(Reject::Full { answers, .. }) => full(text, side, answers),
-                _ => full(text, side, &Answers::default()),
-            }
-        }
-        LimitedBy::Minute => {
-            Answer::new(503, format!("limits.per_minute: {scope} had {limit} calls in a minute"))
-                .retry_after((*retry_after_s).clamp(1, 60))
-                .cause(34)
-        }
-        LimitedBy::Hour => window("hour", scope, *limit),
-        LimitedBy::Day => window("day", scope, *limit),
-        LimitedBy::Week => window("week", scope, *limit),
-        // The balance of a tenant that forwards the call is not the caller's business.
-        LimitedBy::Credit | LimitedBy::CapPerHour | LimitedBy::CapPerDay
-            if plan.tenant.as_ref() != Some(scope) =>
-        {
-            Answer::new(480, "the call can't be forwarded").cause(20)
-        }
-        LimitedBy::Credit => {
-            Answer::new(402, format!("tenant.credit: {scope} has no money left for this call")).cause(21)
-        }
-        LimitedBy::CapPerHour => {
-            Answer::new(402, format!("tenant.cap_per_hour: {scope} has reached its spending cap")).cause(21)
-        }
-        LimitedBy::CapPerDay => {
-            Answer::new(402, format!("tenant.cap_per_day: {scope} has reached its spending cap")).cause(21)
-        }
-        LimitedBy::Unpriced => {
-            let text = format!(
-                "tenant.credit: the tariff of {scope} has no rate for this number in the currency of the balance"
-            );
-            Answer::new(403, text).cause(21)
-        }
-    }
-}
-
-/// The owner of a limit. The plan shows whether the name is a trunk's or a gateway's.
-fn owner<'a>(limited: &Limited, side: Side, plan: &'a Plan) -> Option<&'a Scope> {
-    let mut slots = plan.slots.iter().chain(plan.targets.iter().flat_map(|target| &target.slots));
-    slots.find(|slot| slot.side == side && *slot.scope.name() == limited.scope).map(|slot| &slot.scope)
-}
-
-/// A concurrency limit is reached. By default without Retry-After, which would stop the whole PBX.
-fn full(text: String, side: Side, answers: &Answers) -> Answer {
-    let (status, cause) = match side {
-        Side::Egress => (486, 17),
-        Side::Ingress => (503, 34),
-    };
-    let answer = Answer::new(answers.concurrent.unwrap_or(status), text).cause(cause);
-    if answers.retry_after { answer.retry_after(FULL_RETRY_AFTER_S) } else { answer }
-}
-
-/// The Retry-After for a trunk that enables it for its limit: roughly the time until a busy trunk frees a slot.
-const FULL_RETRY_AFTER_S: u32 = 10;
-
-fn window(name: &str, scope: &trunk::Name, limit: u32) -> Answer {
-    Answer::new(403, format!("limits.per_{name}: {scope} had {limit} calls in one {name}")).cause(34)
+    limit::refusal(limited, resources, plan).into()
 }
 
 /// The answer to a caller whose last target failed so: `status` is what the attempt counts as.
@@ -290,6 +232,11 @@ pub fn too_large() -> Answer {
 
 #[cfg(test)]
 mod tests {
+    use record::LimitedBy;
+    use record::limit::FULL_RETRY_AFTER_S;
+    use trunk::settings::Answers;
+    use trunk::{Scope, Side};
+
     use super::*;
 
     fn name(text: &str) -> trunk::Name {

@@ -3,8 +3,8 @@
 use passport::{Attestation, Verstat};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
-use crate::record::Admit;
-use crate::record::transfers::Link;
+use crate::Admit;
+use crate::transfers::Link;
 
 /// The details of the parties, taken from the INVITE.
 #[derive(Clone, Debug, Default, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
@@ -115,7 +115,7 @@ pub struct Identified {
 
 impl Identified {
     /// Writes them into the admission.
-    pub(crate) fn apply(&self, admit: &mut Admit) {
+    pub fn apply(&self, admit: &mut Admit) {
         admit.caller.display.clone_from(&self.display);
         admit.facts.details.clone_from(&self.details);
         admit.facts.warnings.extend_from_slice(&self.warnings);

@@ -5,31 +5,39 @@ use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::Party;
 
-use crate::record::id::CallId;
-use crate::record::{LegState, Side};
+use crate::id::CallId;
+use crate::{LegState, Side};
 
 /// All that a successor needs to continue the transfers of a call.
 #[derive(Clone, Debug, Default, PartialEq, SerializeIndexed, DeserializeIndexed)]
 pub struct TransferRecord {
+    /// The number of the last leg that was added.
     #[serde(index = 1)]
-    pub(crate) legs_added: u16,
+    pub legs_added: u16,
+    /// The side and CSeq of the last accepted REFER.
     #[serde(index = 2, skip_serializing_if = "Option::is_none")]
-    pub(crate) last_refer: Option<(Side, u32)>,
+    pub last_refer: Option<(Side, u32)>,
+    /// The pending INVITE to a transfer target.
     #[serde(index = 3, skip_serializing_if = "Option::is_none")]
-    pub(crate) dialling: Option<Dialling>,
+    pub dialling: Option<Dialling>,
+    /// The REFER subscriptions of the current legs.
     #[serde(index = 4, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) subscriptions: Vec<Subscription>,
+    pub subscriptions: Vec<Subscription>,
+    /// The leg that has replaced the caller's.
     #[serde(index = 5, skip_serializing_if = "Option::is_none")]
-    pub(crate) ingress: Option<AddedLeg>,
+    pub ingress: Option<AddedLeg>,
+    /// The leg that has replaced the callee's.
     #[serde(index = 6, skip_serializing_if = "Option::is_none")]
-    pub(crate) egress: Option<AddedLeg>,
+    pub egress: Option<AddedLeg>,
     /// The sides whose peers may still need a re-INVITE, in order.
     #[serde(index = 7, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) stale: Vec<Side>,
+    pub stale: Vec<Side>,
+    /// The replaced legs that have not ended yet.
     #[serde(index = 8, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) former: Vec<FormerLeg>,
+    pub former: Vec<FormerLeg>,
+    /// The REFERs that were passed to the other leg.
     #[serde(index = 9, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) passed: Vec<PassedRefer>,
+    pub passed: Vec<PassedRefer>,
 }
 
 impl TransferRecord {
@@ -60,13 +68,14 @@ pub struct AddedLeg {
 
 /// An internal INVITE without a final response.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
-pub(crate) struct Dialling {
+pub struct Dialling {
     /// The transferor's side.
     #[serde(index = 1)]
     pub side: Side,
     /// The number of the new leg.
     #[serde(index = 2)]
     pub number: u16,
+    /// The INVITE as it was sent.
     #[serde(index = 3)]
     pub invite: Bytes,
     /// Whether the transferor has hung up.
@@ -76,7 +85,8 @@ pub(crate) struct Dialling {
 
 /// The implicit subscription of a REFER (RFC 3515 §2.4.4).
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Subscription {
+pub struct Subscription {
+    /// The side that sent the REFER.
     pub side: Side,
     /// The CSeq of the REFER.
     pub id: u32,
@@ -86,24 +96,32 @@ pub(crate) struct Subscription {
 
 /// A replaced leg whose dialog or subscription has not ended yet.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
-pub(crate) struct FormerLeg {
+pub struct FormerLeg {
+    /// The side that it was on.
     #[serde(index = 1)]
     pub side: Side,
+    /// The trunk or gateway at its end.
     #[serde(index = 2, skip_serializing_if = "Option::is_none")]
     pub party: Option<Party>,
+    /// Its dialog, flow and SDP.
     #[serde(index = 3)]
     pub leg: LegState,
+    /// Whether its peer has hung up.
     #[serde(index = 4)]
     pub has_left: bool,
+    /// Its REFER subscriptions.
     #[serde(index = 5, skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<Subscription>,
 }
 
 /// A REFER that was passed on, with its CSeq on each leg: the `id` of its subscription (RFC 3515 §2.4.6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PassedRefer {
+pub struct PassedRefer {
+    /// The side that sent it.
     pub from: Side,
+    /// Its CSeq as received.
     pub received: u32,
+    /// Its CSeq as sent on the other leg.
     pub sent: u32,
 }
 

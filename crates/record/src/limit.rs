@@ -1,0 +1,101 @@
+//! The status and reason with which a limit refuses a call. `apply` writes them into the CDR, and `call` into the response.
+
+use trunk::settings::Answers;
+use trunk::{Plan, Reject, Resources, Scope, Side};
+
+use crate::{Limited, LimitedBy};
+
+/// How a limit refuses a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The SIP status.
+    pub status: u16,
+    /// The reason, beginning with the name of the setting.
+    pub text: String,
+    /// Retry-After, in seconds.
+    pub retry_after_s: Option<u32>,
+    /// The Q.850 cause.
+    pub q850: Option<u8>,
+}
+
+impl Refusal {
+    fn new(status: u16, text: impl Into<String>) -> Refusal {
+        Refusal { status, text: text.into(), retry_after_s: None, q850: None }
+    }
+
+    fn retry_after(self, seconds: u32) -> Refusal {
+        Refusal { retry_after_s: Some(seconds), ..self }
+    }
+
+    fn cause(self, q850: u8) -> Refusal {
+        Refusal { q850: Some(q850), ..self }
+    }
+}
+
+/// The refusal for a limit: the default, or the one that the limit's owner configured.
+pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal {
+    let Limited { kind, scope, limit, egress, retry_after_s } = limited;
+    match kind {
+        LimitedBy::Concurrent => {
+            let side = if *egress { Side::Egress } else { Side::Ingress };
+            let text = format!("limits.concurrent: {scope} carries {limit} calls already");
+            let owner = owner(limited, side, plan).map(|owner| resources.full(owner, side));
+            match &owner {
+                Some(Reject::Full { answers, .. }) => full(text, side, answers),
+                _ => full(text, side, &Answers::default()),
+            }
+        }
+        LimitedBy::Minute => {
+            Refusal::new(503, format!("limits.per_minute: {scope} had {limit} calls in a minute"))
+                .retry_after((*retry_after_s).clamp(1, 60))
+                .cause(34)
+        }
+        LimitedBy::Hour => window("hour", scope, *limit),
+        LimitedBy::Day => window("day", scope, *limit),
+        LimitedBy::Week => window("week", scope, *limit),
+        // The balance of a tenant that forwards the call is not the caller's business.
+        LimitedBy::Credit | LimitedBy::CapPerHour | LimitedBy::CapPerDay
+            if plan.tenant.as_ref() != Some(scope) =>
+        {
+            Refusal::new(480, "the call can't be forwarded").cause(20)
+        }
+        LimitedBy::Credit => {
+            Refusal::new(402, format!("tenant.credit: {scope} has no money left for this call")).cause(21)
+        }
+        LimitedBy::CapPerHour => {
+            Refusal::new(402, format!("tenant.cap_per_hour: {scope} has reached its spending cap")).cause(21)
+        }
+        LimitedBy::CapPerDay => {
+            Refusal::new(402, format!("tenant.cap_per_day: {scope} has reached its spending cap")).cause(21)
+        }
+        LimitedBy::Unpriced => {
+            let text = format!(
+                "tenant.credit: the tariff of {scope} has no rate for this number in the currency of the balance"
+            );
+            Refusal::new(403, text).cause(21)
+        }
+    }
+}
+
+/// The owner of a limit. The plan shows whether the name is a trunk's or a gateway's.
+fn owner<'a>(limited: &Limited, side: Side, plan: &'a Plan) -> Option<&'a Scope> {
+    let mut slots = plan.slots.iter().chain(plan.targets.iter().flat_map(|target| &target.slots));
+    slots.find(|slot| slot.side == side && *slot.scope.name() == limited.scope).map(|slot| &slot.scope)
+}
+
+/// A concurrency limit is reached. By default without Retry-After, which would stop the whole PBX.
+pub fn full(text: String, side: Side, answers: &Answers) -> Refusal {
+    let (status, cause) = match side {
+        Side::Egress => (486, 17),
+        Side::Ingress => (503, 34),
+    };
+    let refusal = Refusal::new(answers.concurrent.unwrap_or(status), text).cause(cause);
+    if answers.retry_after { refusal.retry_after(FULL_RETRY_AFTER_S) } else { refusal }
+}
+
+/// The Retry-After for a trunk that enables it for its limit: roughly the time until a busy trunk frees a slot.
+pub const FULL_RETRY_AFTER_S: u32 = 10;
+
+fn window(name: &str, scope: &trunk::Name, limit: u32) -> Refusal {
+    Refusal::new(403, format!("limits.per_{name}: {scope} had {limit} calls in one {name}")).cause(34)
+}
