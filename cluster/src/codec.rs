@@ -3,7 +3,11 @@
 //! The envelope is positional, and has golden bytes. Resources, calls and CDRs in it have numbered fields, or the forms of
 //! `v2`. Each encoded value stands behind a version byte; lengths are checked before memory is taken;
 //! bytes left over are an error.
+//!
+//! Every stored type is compiled once for each bincode writer and configuration, so there is only one of each.
 
+use bincode::de::{BorrowDecode, BorrowDecoder};
+use bincode::serde::BorrowCompat;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -49,26 +53,24 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError
 
 /// Appends a value without a version byte: the parts of a file that has one at its head.
 pub(crate) fn append<T: Serialize>(value: &T, out: &mut Vec<u8>) {
-    // Writing to a Vec can't fail, and none of our types refuses to be serialised.
-    bincode::serde::encode_into_std_write(value, out, CONFIG).expect("our own types encode");
+    Output::Bytes(out).encode(value);
 }
 
 /// Reads a value off the front of `bytes`; gives how many it took.
 pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), DecodeError> {
-    bincode::serde::decode_from_slice(bytes, CONFIG).map_err(|_| DecodeError::Nonsense)
+    decode_within(bytes, VALUE_BYTES_MAX)
 }
 
 /// The same of a section of a snapshot, whose CRC has been checked. Up to 80f8b23 one section held all resources.
 pub(crate) fn decode_section<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), DecodeError> {
-    bincode::serde::decode_from_slice(bytes, CONFIG.with_limit::<{ 2 << 30 }>())
-        .map_err(|_| DecodeError::Nonsense)
+    decode_within(bytes, SECTION_BYTES_MAX)
 }
 
 /// The number of bytes that [`append`] writes for a value.
 pub(crate) fn size<T: Serialize>(value: &T) -> usize {
-    let mut counter = bincode::enc::write::SizeWriter::default();
-    bincode::serde::encode_into_writer(value, &mut counter, CONFIG).expect("our own types encode");
-    counter.bytes_written
+    let mut count = 0;
+    Output::Count(&mut count).encode(value);
+    count
 }
 
 /// Appends a log entry's payload.
@@ -84,12 +86,79 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Stamped, DecodeError> {
     decode(bytes)
 }
 
+/// Where encoded bytes go.
+enum Output<'a> {
+    Bytes(&'a mut Vec<u8>),
+    Count(&'a mut usize),
+}
+
+impl Output<'_> {
+    fn encode<T: Serialize>(self, value: &T) {
+        // Writing can't fail, and none of our types refuses to be serialised.
+        bincode::serde::encode_into_writer(value, self, CONFIG).expect("our own types encode");
+    }
+}
+
+impl bincode::enc::write::Writer for Output<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> Result<(), bincode::error::EncodeError> {
+        match self {
+            Output::Bytes(out) => out.extend_from_slice(bytes),
+            Output::Count(count) => **count += bytes.len(),
+        }
+        Ok(())
+    }
+}
+
+fn decode_within<T: DeserializeOwned>(bytes: &[u8], bytes_max: usize) -> Result<(T, usize), DecodeError> {
+    match bincode::borrow_decode_from_slice_with_context(bytes, CONFIG, bytes_max) {
+        Ok((Bounded(value), used)) => Ok((value, used)),
+        Err(_) => Err(DecodeError::Nonsense),
+    }
+}
+
+/// A value whose size limit is the decoder's context.
+struct Bounded<T>(T);
+
+impl<'de, T: DeserializeOwned> BorrowDecode<'de, usize> for Bounded<T> {
+    fn borrow_decode<D: BorrowDecoder<'de, Context = usize>>(
+        decoder: &mut D,
+    ) -> Result<Self, bincode::error::DecodeError> {
+        // bincode's limit is part of the decoder's type. Using up the difference lowers it without a second type.
+        let difference = SECTION_BYTES_MAX - *decoder.context();
+        decoder.claim_bytes_read(difference)?;
+        let BorrowCompat(value) = BorrowCompat::borrow_decode(decoder)?;
+        Ok(Bounded(value))
+    }
+}
+
 /// The version of all that is encoded.
 pub(crate) const VERSION: u8 = 2;
 
-/// Little-endian with variable-length integers; no value above 64 MiB.
+const VALUE_BYTES_MAX: usize = 64 << 20;
+const SECTION_BYTES_MAX: usize = 2 << 30;
+
+/// Little-endian with variable-length integers.
 const CONFIG: bincode::config::Configuration<
     bincode::config::LittleEndian,
     bincode::config::Varint,
-    bincode::config::Limit<{ 64 << 20 }>,
-> = bincode::config::standard().with_limit::<{ 64 << 20 }>();
+    bincode::config::Limit<SECTION_BYTES_MAX>,
+> = bincode::config::standard().with_limit::<SECTION_BYTES_MAX>();
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_section_may_exceed_the_limit_of_a_value() {
+        // bincode counts eight bytes for the length.
+        for (length, fits) in [(VALUE_BYTES_MAX - 8, true), (VALUE_BYTES_MAX - 7, false)] {
+            let text = "x".repeat(length);
+            let mut bytes = Vec::new();
+            append(&text, &mut bytes);
+            assert_eq!(size(&text), bytes.len());
+            assert_eq!(decode_prefix::<String>(&bytes).is_ok(), fits);
+            assert!(decode_section::<String>(&bytes).is_ok());
+        }
+    }
+}
