@@ -3,3 +3,4 @@
 mod architecture;
 mod ladders;
 mod scenarios;
+mod stored_format;
