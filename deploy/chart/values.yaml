@@ -16,7 +16,7 @@ nodes: []
 #   settings: ""               # as `settings` below, for this node alone
 
 # Addresses that move between the nodes with their calls. Pods that carry them run as root, with the right to set addresses.
-# Each takes the keys of [[home]] in docs/settings.md, such as advertise, hook and hook_timeout.
+# Each takes the keys of [[home]] in docs/reference/settings.md, such as advertise, hook and hook_timeout.
 homes: []
 # - name: ams-1
 #   address: 192.0.2.10/32
@@ -60,5 +60,5 @@ drainSeconds: 3600
 
 resources: {}
 
-# TOML for each node file: any table of docs/settings.md. Its keys replace the chart's.
+# TOML for each node file: any table of docs/reference/settings.md. Its keys replace the chart's.
 settings: ""

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# What the hooks in this folder share. docs/clouds.md describes them.
+# What the hooks in this folder share. docs/operate/clouds.md describes them.
 #
 # A hook sets TIMEOUT_S, defines `check` (are its settings there?) and `move` (bring the traffic here), and calls
 # `main "$@"`. It may replace `attach`, `detach` and `keep`.

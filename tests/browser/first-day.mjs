@@ -1,4 +1,4 @@
-// A provider's first day, by clicks alone. The prices are those of docs/first-day.md.
+// A provider's first day, by clicks alone. The prices are those of docs/start/first-day.md.
 
 import assert from "node:assert/strict";
 

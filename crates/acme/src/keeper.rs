@@ -293,7 +293,7 @@ impl Keeper {
         let contact = self.options.contact.as_ref();
         let contact = contact.map(|it| format!("mailto:{}", it.trim_start_matches("mailto:")));
         let contact: Vec<&str> = contact.iter().map(String::as_str).collect();
-        // Setting `directory` in a node file implies agreement to the terms, as docs/settings.md states.
+        // Setting `directory` in a node file implies agreement to the terms, as docs/reference/settings.md states.
         let account =
             NewAccount { contact: &contact, terms_of_service_agreed: true, only_return_existing: false };
         let key = external.map(ExternalAccount::key).transpose()?;

@@ -6,7 +6,7 @@ use crate::cli::{Expected, Format, PlanArgs};
 use crate::failure::Result;
 use crate::output;
 
-/// Calls that a core carries at half of its time if the kernel forwards their 100 packets a second (`docs/performance.md`). Setting
+/// Calls that a core carries at half of its time if the kernel forwards their 100 packets a second (`docs/reference/performance.md`). Setting
 /// a call up takes 1 ms, which is nothing beside that.
 const CALLS_PER_CORE: u64 = 1_000;
 

@@ -166,7 +166,7 @@ mod tests {
         })
     }
 
-    /// The values are those of docs/settings.md.
+    /// The values are those of docs/reference/settings.md.
     #[test]
     fn a_field_has_its_input_choices_and_default() {
         let trace = at(Kind::Trunk, "trace");

@@ -31,7 +31,7 @@ pub(crate) fn unknown_key(key: &str, table: &str, known: &[&str]) -> Complaint {
     };
     let hint = match (synonym, nearest(key, known)) {
         (Some((ours, _)), _) => format!("did you mean `{ours}`?"),
-        (None, Some((best, false))) if is_far(best) => "docs/settings.md lists the keys".to_owned(),
+        (None, Some((best, false))) if is_far(best) => "docs/reference/settings.md lists the keys".to_owned(),
         (None, _) => hint(key, known),
     };
     Complaint::new(format!("unknown key `{}`{place}", clip(key)), &hint)

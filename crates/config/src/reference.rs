@@ -257,7 +257,7 @@ const OF_GATEWAYS: &[&str] = &["gateway", "gateway.account", "gateway.quality"];
 
 const INTRODUCTION: &str = "# Settings
 
-Every key of the two kinds of files, as `banyan check` knows them. [configuration.md](configuration.md) explains how they work together. Files are TOML.
+Every key of the two kinds of files, as `banyan check` knows them. [configuration.md](../start/configuration.md) explains how they work together. Files are TOML.
 A time span is a number with `ms`, `s`, `m`, `h` or `d`. An unknown key is an error that names the nearest known one.
 ";
 
@@ -298,14 +298,14 @@ mod tests {
     /// The page in the manual is this one. `BANYAN_PAGES=write` writes it.
     #[test]
     fn the_page_of_the_manual_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/settings.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/settings.md");
         if std::env::var("BANYAN_PAGES").is_ok_and(|value| value == "write") {
             std::fs::write(path, settings_page()).expect("the manual can be written");
         }
         let stands = std::fs::read_to_string(path).expect("the manual has the page");
         assert!(
             stands == settings_page(),
-            "docs/settings.md is older than the settings: run with BANYAN_PAGES=write"
+            "docs/reference/settings.md is older than the settings: run with BANYAN_PAGES=write"
         );
     }
 }

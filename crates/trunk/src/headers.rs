@@ -277,10 +277,10 @@ mod tests {
         }
     }
 
-    /// `docs/sip-behaviour.md` shows this table.
+    /// `docs/reference/sip-behaviour.md` shows this table.
     #[test]
     fn the_manual_shows_the_same_fates() {
-        let page = include_str!("../../../docs/sip-behaviour.md");
+        let page = include_str!("../../../docs/reference/sip-behaviour.md");
         let table = page.split("## Header fields").nth(1).and_then(|rest| rest.split("\n\n").nth(2));
         let rows = table.expect("a table").lines().skip(2);
         let word = |fate: &Fate| match fate {

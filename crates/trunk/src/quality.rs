@@ -14,7 +14,7 @@ use crate::name::Name;
 use crate::span;
 
 settings! {
-    /// Demotion of a gateway whose ASR or PDD has fallen: [carrier quality](carrier-quality.md).
+    /// Demotion of a gateway whose ASR or PDD has fallen: [carrier quality](../connect/carrier-quality.md).
     Quality {
         /// The lowest ASR in per cent, of calls that it either connected or failed. Below it the gateway is tried last.
         /// 0: no limit.

@@ -302,7 +302,7 @@ settings! {
         /// Its id in another system, such as a CRM or an accounting system.
         32 reference: Option<String> = None, Text(TextKind::Label), since 14;
         /// Whether its new calls are rejected, in both directions. Emergency calls pass. See
-        /// [Suspension](fraud.md#suspension).
+        /// [Suspension](../billing/fraud.md#suspension).
         33 suspended: bool = false, Any, since 14;
         /// Whether, while it is `suspended`, its calls in progress are ended too.
         34 hang_up: bool = false, Any, since 14;
@@ -311,16 +311,16 @@ settings! {
         /// Its own SIP domain.
         3 domain: Option<String> = None, Text(TextKind::Domain);
         /// The amount by which its calls may exceed its payments, in the currency of its tariff: `"0"` makes it
-        /// prepaid. None: no credit limit. See [Balances](rating.md#balances).
+        /// prepaid. None: no credit limit. See [Balances](../billing/tariffs.md#balances).
         4 credit: Option<Money> = None, Any, since 13;
-        /// The most that its calls may cost in any hour, in the currency of its tariff. See [Fraud](fraud.md).
+        /// The most that its calls may cost in any hour, in the currency of its tariff. See [Fraud](../billing/fraud.md).
         5 cap_per_hour: Option<Money> = None, Any, since 14;
         /// The most that its calls may cost in any 24 hours.
         6 cap_per_day: Option<Money> = None, Any, since 14;
         /// Calls to a carrier are refused if their price a minute is higher, or unknown.
         7 max_per_minute: Option<UnitPrice> = None, Any, since 14;
         /// An alert is raised while its balance and `credit` together are below this. It needs `credit`. See
-        /// [Alerts](fraud.md#alerts).
+        /// [Alerts](../billing/fraud.md#alerts).
         40 balance_alert: Option<Money> = None, Any, since 14;
         /// An alert is raised while its calls of the last hour cost more than this, and more than `spending_factor` allows.
         41 spending_alert: Option<Money> = None, Any, since 14;
@@ -426,7 +426,7 @@ settings! {
         /// Its id in another system, such as a CRM or an accounting system.
         32 reference: Option<String> = None, Text(TextKind::Label), since 14;
         /// Whether its new calls are rejected, in both directions. Emergency calls pass. See
-        /// [Suspension](fraud.md#suspension).
+        /// [Suspension](../billing/fraud.md#suspension).
         33 suspended: bool = false, Any, since 14;
         /// Whether, while it is `suspended`, its calls in progress are ended too.
         34 hang_up: bool = false, Any, since 14;
@@ -511,7 +511,7 @@ impl Deref for Trunk {
 }
 
 settings! {
-    /// A telephone number (DID), or a block of them. See [Numbers](numbers.md).
+    /// A telephone number (DID), or a block of them. See [Numbers](../connect/numbers.md).
     Number {
         /// The number, with its plus; of a block, the first one. Spaces and dashes are ignored.
         1 e164: Name = Name::least(), Telephone;
@@ -572,7 +572,7 @@ impl Number {
 }
 
 settings! {
-    /// An announcement or IVR menu. [Flows](flows.md) describes its steps.
+    /// An announcement or IVR menu. [Flows](../calls/ivr.md) describes its steps.
     Flow {
         /// Its name.
         1 name: Name = Name::least(), Needed;
@@ -630,7 +630,7 @@ settings! {
 }
 
 settings! {
-    /// STIR signing of calls to gateways. See [caller identity](caller-identity.md).
+    /// STIR signing of calls to gateways. See [caller identity](../connect/stir-shaken.md).
     Stir {
         /// The private key's file on each node: PEM form, curve P-256. It is read again every minute.
         1 key: String = String::new(), Text(TextKind::NotEmpty);

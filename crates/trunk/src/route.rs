@@ -26,7 +26,7 @@ settings! {
         5 order: RouteOrder = RouteOrder::Listed, OneOf;
         /// Whether, without `prefixes`, it is also for extensions: names, and numbers of fewer than seven digits.
         6 takes_extensions: bool = false, Any, since 14;
-        /// A [schedule](schedules.md): the route applies only while that is open.
+        /// A [schedule](../connect/schedules.md): the route applies only while that is open.
         50 during: Option<Name> = None, Any, since 14;
         /// A schedule: the route applies only while that is closed.
         51 outside: Option<Name> = None, Any, since 14;

@@ -10,7 +10,7 @@ use crate::name::Name;
 use crate::rates::Rates;
 
 settings! {
-    /// The prices that a trunk pays or a carrier charges. See [Tariffs](rating.md).
+    /// The prices that a trunk pays or a carrier charges. See [Tariffs](../billing/tariffs.md).
     Tariff {
         /// Its name.
         1 name: Name = Name::least(), Needed;
@@ -20,7 +20,7 @@ settings! {
         3 increments: [u32; 2] = [1, 1], Any;
         /// Its rates.
         4 rates: Rates = Rates::default(), Apart;
-        /// The monthly fee for each trunk that names it, on its tenant's [statement](billing.md#fees).
+        /// The monthly fee for each trunk that names it, on its tenant's [statement](../billing/statements.md#fees).
         40 trunk_fee: Money = Money(0), Any, since 14;
         /// The monthly fee for each number of those trunks.
         41 number_fee: Money = Money(0), Any, since 14;

@@ -9,12 +9,12 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     Run::new(shell::banyan()).args(["demo"]).args(arguments).speaks_for_itself().run()
 }
 
-/// Regenerates docs/console.png.
+/// Regenerates docs/operate/console.png.
 pub fn screenshot(minutes: u32) -> Result<(), Failure> {
     let modules = crate::packages::browser()?;
     suite::product()?;
     Run::new("node")
-        .args(["tests/browser/screenshot.mjs", "docs/console.png", &minutes.to_string()])
+        .args(["tests/browser/screenshot.mjs", "docs/operate/console.png", &minutes.to_string()])
         .env("BANYAN_BIN", shell::banyan())
         .env("NODE_PATH", modules.join("node_modules"))
         .run()

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::shell::{self, Failure, PROFILE, Run};
 
-/// The commits that count as releases: see docs/formats.md.
+/// The commits that count as releases: see docs/internals/formats.md.
 pub const RELEASES: [&str; 2] = ["3a6f740", "80f8b23"];
 
 /// The program of a release; built where it is not there yet.

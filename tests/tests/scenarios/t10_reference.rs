@@ -21,7 +21,7 @@ fn t10_the_manual_lists_the_commands_of_the_program() {
             describe(&[&command, &below], &mut page);
         }
     }
-    compare("commands.md", &page);
+    compare("reference/commands.md", &page);
 }
 
 #[test]
@@ -29,8 +29,8 @@ fn t10_the_manual_lists_the_routes_and_metrics_of_a_node() {
     let node = Node::with_resources(|_| "[[tenant]]\nname = \"a\"\n".to_owned());
     let mut page = String::from(
         "# HTTP and metrics\n\n`/openapi.json` describes the same for programs, with bodies and answers: clients can be generated from it. \
-         With a `token_file` everything but `/livez`, `/readyz` and the console's files needs `Authorization: Bearer` or a [session](console.md#sign-in). \
-         [Roles](operations.md#who-may-use-the-api) include those before them: read, operate, admin. A tenant's token may ask where \
+         With a `token_file` everything but `/livez`, `/readyz` and the console's files needs `Authorization: Bearer` or a [session](../operate/console.md#sign-in). \
+         [Roles](../operate/cluster.md#who-may-use-the-api) include those before them: read, operate, admin. A tenant's token may ask where \
          *tenants* says so, and gets what is the tenant's.\n\n\
          Errors are `application/problem+json` (RFC 9457); `detail` says what to do. Lists take `limit` and `after`, which is `next` of the \
          page before. An unknown parameter is an error. Kinds of resources are those of `banyan get`.\n\n\
@@ -64,7 +64,7 @@ fn t10_the_manual_lists_the_routes_and_metrics_of_a_node() {
         let kind = metrics.lines().find_map(|line| line.strip_prefix(&format!("# TYPE {name} ")[..]));
         let _ = writeln!(page, "| `{name}` | {} | {meaning} |", kind.expect("every metric has a type"));
     }
-    compare("http.md", &page);
+    compare("reference/http.md", &page);
 }
 
 /// The `--help` output of a subcommand.
@@ -106,10 +106,10 @@ fn compare(name: &str, page: &str) {
     assert!(stands == page, "docs/{name} differs from the program: run this test with BANYAN_PAGES=write");
 }
 
-/// `docs/http.md` has the names that a node exposes, by the test above.
+/// `docs/reference/http.md` has the names that a node exposes, by the test above.
 #[test]
 fn t10_alerts_and_dashboard_name_metrics_that_exist() {
-    let page = fs::read_to_string(source::root().join("docs/http.md")).expect("the manual");
+    let page = fs::read_to_string(source::root().join("docs/reference/http.md")).expect("the manual");
     for file in ["alerts.yml", "grafana.json"] {
         let text = fs::read_to_string(source::root().join("deploy").join(file)).expect("it is there");
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -120,7 +120,7 @@ fn t10_alerts_and_dashboard_name_metrics_that_exist() {
             let parts = ["_bucket", "_sum", "_count"];
             let whole = parts.iter().find_map(|part| name.strip_suffix(part)).unwrap_or(name);
             let is_listed = [name, whole].iter().any(|it| page.contains(&format!("| `{it}` |")));
-            assert!(is_listed, "deploy/{file}: {name} is no metric of docs/http.md");
+            assert!(is_listed, "deploy/{file}: {name} is no metric of docs/reference/http.md");
         }
     }
 }

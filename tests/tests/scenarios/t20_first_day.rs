@@ -1,4 +1,4 @@
-//! Runs docs/first-day.md as it is written, in a network namespace.
+//! Runs docs/start/first-day.md as it is written, in a network namespace.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -10,7 +10,7 @@ use tests::{node, source};
 
 /// Saves the page's files, each under the name in the paragraph before it, and returns its commands.
 fn prepare(dir: &Path) -> String {
-    let page = fs::read_to_string(source::root().join("docs/first-day.md")).expect("the page is there");
+    let page = fs::read_to_string(source::root().join("docs/start/first-day.md")).expect("the page is there");
     let parts: Vec<&str> = page.split("```").collect();
     let mut commands = String::new();
     for pair in parts.chunks_exact(2) {

@@ -1,4 +1,4 @@
-//! Runs the commands of docs/production.md, each on the machine that its first line names.
+//! Runs the commands of docs/start/production.md, each on the machine that its first line names.
 //!
 //! The machines are network namespaces with a directory each. Scripts stand in for `apt`, `chown`, `scp`, `systemctl`
 //! and `aws`.
@@ -62,7 +62,8 @@ impl Site {
 
     /// Runs the blocks of these sections, and gives what they print.
     fn run(&mut self, sections: &[&str]) -> String {
-        let page = fs::read_to_string(source::root().join("docs/production.md")).expect("the page is there");
+        let page =
+            fs::read_to_string(source::root().join("docs/start/production.md")).expect("the page is there");
         let mut printed = String::new();
         for title in sections {
             let section =

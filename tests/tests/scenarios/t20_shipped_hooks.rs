@@ -172,7 +172,7 @@ fn t20_the_hook_of_a_killed_server_stops_and_releases_the_address() {
 
 #[test]
 fn t20_the_manual_has_the_time_limit_that_each_hook_names() {
-    let page = fs::read_to_string(source::root().join("docs/clouds.md")).expect("the manual");
+    let page = fs::read_to_string(source::root().join("docs/operate/clouds.md")).expect("the manual");
     let files = fs::read_dir(shipped("")).expect("the hooks").map(|it| it.expect("a file").file_name());
     let names: Vec<String> =
         files.filter_map(|it| it.into_string().ok()).filter(|it| it != "common.sh").collect();

@@ -83,7 +83,7 @@ fn t30_digits_are_info_here_and_events_there_also_when_their_node_dies() {
 fn t30_digits_are_not_heard_in_ten_minutes_of_speech() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut pages: Vec<_> =
-        fs::read_dir(source::root().join("docs")).expect("the manual").flatten().collect();
+        fs::read_dir(source::root().join("docs/billing")).expect("the manual").flatten().collect();
     pages.retain(|page| page.path().extension().is_some_and(|it| it == "md"));
     pages.sort_by_key(fs::DirEntry::path);
     let (mut relay, mut packets, mut muted) = (Relay::new(), 0, 0);

@@ -91,7 +91,7 @@ fn t70_a_router_follows_the_bgp_hook_also_after_a_reload_and_a_killed_server() {
     let [a, b, router] =
         ["a", "b", "router"].map(|host| Machine::new(&net, host, "BIRD_SOCKET=$HOME/bird.ctl"));
     // The nodes have the manual's configuration.
-    let page = std::fs::read_to_string(source::root().join("docs/clouds.md")).expect("the manual");
+    let page = std::fs::read_to_string(source::root().join("docs/operate/clouds.md")).expect("the manual");
     let config = page.split("```").find_map(|block| block.strip_prefix("bird\n")).expect("a configuration");
     let config = config.replace("10.0.0.1", "10.77.0.3");
     let peers = [1, 2].map(|it| {

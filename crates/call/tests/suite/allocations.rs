@@ -1,4 +1,4 @@
-//! A whole call costs few allocations, and a call that is up holds little memory (docs/performance.md).
+//! A whole call costs few allocations, and a call that is up holds little memory (docs/reference/performance.md).
 
 #![allow(unsafe_code)] // A counting allocator is an `unsafe impl`; this file tests nothing else.
 

@@ -1,4 +1,4 @@
-//! The node dies between any two messages; a successor has only the record (docs/invariants.md: I-8, I-12 to I-15, I-41).
+//! The node dies between any two messages; a successor has only the record (docs/internals/invariants.md: I-8, I-12 to I-15, I-41).
 
 use std::time::Duration;
 

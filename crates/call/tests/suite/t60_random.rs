@@ -1,5 +1,5 @@
 //! Random courses: peers that keep the rules, a network that loses, repeats and reorders, commits that come late,
-//! and successors that know the record alone (docs/invariants.md: I-8 to I-16, I-28, I-41), in the same home or in another.
+//! and successors that know the record alone (docs/internals/invariants.md: I-8 to I-16, I-28, I-41), in the same home or in another.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;

@@ -72,7 +72,7 @@ fn outbound_settings_that_can_not_work_are_refused() {
 
 #[test]
 fn the_examples_of_the_page_are_valid_and_are_printed_as_they_were_read() {
-    let page = include_str!("../../../../docs/carriers.md");
+    let page = include_str!("../../../../docs/connect/carriers.md");
     let examples: Vec<&str> =
         page.split("```toml\n").skip(1).filter_map(|it| it.split("```").next()).collect();
     let read =

@@ -75,7 +75,7 @@ fn an_unknown_key_is_named_with_its_nearest() {
     // Nothing is near: the nearest is named all the same.
     says(
         "[[tenant]]\nname = \"x\"\nzzzzzz = 1\n",
-        &["r.toml:3:1: unknown key `zzzzzz` in [tenant] (docs/settings.md lists the keys)"],
+        &["r.toml:3:1: unknown key `zzzzzz` in [tenant] (docs/reference/settings.md lists the keys)"],
     );
 }
 

@@ -21,7 +21,7 @@ pub use hours::Hours;
 pub use zone::Zone;
 
 settings! {
-    /// Opening hours. A route or a delivery target can apply `during` or `outside` them: [schedules](schedules.md).
+    /// Opening hours. A route or a delivery target can apply `during` or `outside` them: [schedules](../connect/schedules.md).
     Schedule {
         /// Its name.
         1 name: Name = Name::least(), Needed;

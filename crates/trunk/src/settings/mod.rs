@@ -98,7 +98,7 @@ words! {
 }
 
 settings! {
-    /// Call transfer by REFER, which is off unless `access.methods` has it: [transfer](transfer.md).
+    /// Call transfer by REFER, which is off unless `access.methods` has it: [transfer](../calls/transfer.md).
     Transfer {
         /// `local`: Banyan calls the target and joins the legs. `pass`: the REFER goes to the other party. `auto`: `local` if
         /// the sender has a tariff or credit, or the other party's `access.methods` lacks REFER; else `pass`.

@@ -9,7 +9,7 @@ use crate::words::words;
 
 settings! {
     /// The service that is asked for the routing number (LRN) of a number that it would carry: [number
-    /// portability](portability.md).
+    /// portability](../connect/portability.md).
     Portability {
         /// SIP redirect servers, asked in order. Each has an equal share of the time that is left.
         1 servers: Vec<SipTarget> = Vec::new(), Any, since 14;

@@ -3,7 +3,7 @@
 use crate::declare::{TextKind, settings};
 
 settings! {
-    /// Certificates and names on its TLS connections: [TLS](tls.md).
+    /// Certificates and names on its TLS connections: [TLS](../connect/tls.md).
     Tls {
         /// Its requests must come over TLS, from a peer whose certificate is valid for one of these names. This adds to
         /// `access.auth`. None: no certificate is demanded.

@@ -136,9 +136,7 @@ impl Release {
             let name = Path::new(file).file_name().unwrap_or_default();
             copy(&shell::root().join(file), &documents.join(name))?;
         }
-        for page in files(&shell::root().join("docs"))? {
-            copy(&page, &documents.join("docs").join(page.file_name().unwrap_or_default()))?;
-        }
+        copy_folder(&shell::root().join("docs"), &documents.join("docs"))?;
         for hook in files(&shell::root().join("deploy/hooks"))? {
             copy(&hook, &root.join("usr/lib/banyan/hooks").join(hook.file_name().unwrap_or_default()))?;
         }
@@ -186,6 +184,21 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
 fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     to.parent().map_or(Ok(()), create)?;
     fs::copy(from, to).map(drop).map_err(|error| Failure::File { path: from.to_owned(), error })
+}
+
+/// Copies a folder with everything below it.
+fn copy_folder(from: &Path, to: &Path) -> Result<(), Failure> {
+    let unreadable = |error| Failure::File { path: from.to_owned(), error };
+    for entry in fs::read_dir(from).map_err(unreadable)? {
+        let entry = entry.map_err(unreadable)?;
+        let target = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            copy_folder(&entry.path(), &target)?;
+        } else {
+            copy(&entry.path(), &target)?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
