@@ -30,7 +30,7 @@ fn t10_the_manual_lists_the_routes_and_metrics_of_a_node() {
     let mut page = String::from(
         "# HTTP and metrics\n\n`/openapi.json` describes the same for programs, with bodies and answers: clients can be generated from it. \
          With a `token_file` everything but `/livez`, `/readyz` and the console's files needs `Authorization: Bearer` or a [session](../operate/console.md#sign-in). \
-         [Roles](../operate/cluster.md#who-may-use-the-api) include those before them: read, operate, admin. A tenant's token may ask where \
+         [Roles](../operate/access.md) include those before them: read, operate, admin. A tenant's token may ask where \
          *tenants* says so, and gets what is the tenant's.\n\n\
          Errors are `application/problem+json` (RFC 9457); `detail` says what to do. Lists take `limit` and `after`, which is `next` of the \
          page before. An unknown parameter is an error. Kinds of resources are those of `banyan get`.\n\n\

@@ -1,4 +1,4 @@
-//! The recovery procedures of docs/operate/cluster.md ("The bad day"): disks that are lost, damaged or divergent.
+//! The recovery procedures of docs/operate/backup-and-recovery.md#disaster-recovery: disks that are lost, damaged or divergent.
 
 use std::fs;
 use std::path::{Path, PathBuf};

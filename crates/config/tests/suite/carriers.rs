@@ -73,13 +73,14 @@ fn outbound_settings_that_can_not_work_are_refused() {
 #[test]
 fn the_examples_of_the_page_are_valid_and_are_printed_as_they_were_read() {
     let page = include_str!("../../../../docs/connect/carriers.md");
+    let (_, page) = page.split_once("\n## Request format\n").expect("the page has that section");
     let examples: Vec<&str> =
         page.split("```toml\n").skip(1).filter_map(|it| it.split("```").next()).collect();
     let read =
         |text: &str| read_resources(&sources(text), Notation::Toml, &Passwords::Refuse).unwrap().resources;
     let mut resources = read(&examples.concat());
     let trunk::Resource::Gateway(gateway) = &mut resources[0] else {
-        panic!("the page begins with a gateway")
+        panic!("the section begins with a gateway")
     };
     assert_eq!(gateway.headers.rule.len(), 3);
     gateway.accounts[0].password = trunk::Secret::Keep;

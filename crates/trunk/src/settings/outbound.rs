@@ -7,7 +7,7 @@ use crate::target::SipTarget;
 use crate::words::words;
 
 settings! {
-    /// The form and the route of requests to it: [what carriers ask for](../connect/carriers.md).
+    /// The form and the route of requests to it: [carriers](../connect/carriers.md).
     Outbound {
         /// The outbound proxy, such as `sip:edge.example.net;transport=tls`. Requests for its targets go there, with a
         /// Route. Calls to a registered account do not.

@@ -5,7 +5,7 @@ use crate::service::RecorderUri;
 use crate::words::words;
 
 settings! {
-    /// Recording of its calls, from the answer on: [contact centres](../calls/contact-centres.md). It anchors their media.
+    /// Recording of its calls, from the answer on: [recording](../calls/recording.md). It anchors their media.
     Recording {
         /// SIPREC recorders (RFC 7866), as `sip:` or `sips:` URIs.
         1 siprec: Vec<RecorderUri> = Vec::new(), Any, since 14;
