@@ -577,7 +577,7 @@ pub enum NodeCommand {
     },
     /// Fetch the state anew from the other nodes, while this node's server is stopped
     #[command(
-        after_help = "Example:\n  systemctl stop banyan && banyan node rebuild --config /etc/banyan/node.toml && systemctl \
+        after_help = "Example:\n  systemctl stop banyan && banyan node rebuild --config /etc/banyan/node.toml &&\n    systemctl \
         start banyan\n\nFor a node that says that its state is not what the others have. Its old files are kept."
     )]
     Rebuild {

@@ -18,7 +18,8 @@ pub enum ImportCommand {
     /// Import a rate deck into a tariff
     #[command(after_help = "Examples:\n  banyan import rates deck.xlsx --tariff carrier-a --dry-run\n  \
         banyan import rates changes.csv --tariff carrier-a --amend --effective 2027-01-08\n  \
-        banyan import rates deck.csv --tariff retail --currency EUR --column prefix=A --column 'per_minute=New rate'\n\n\
+        banyan import rates deck.csv --tariff retail --currency EUR --column prefix=A \\\n    \
+        --column 'per_minute=New rate'\n\n\
         The deck replaces the tariff's rates, unless --amend is given. Old rates stay in force until the new ones begin.")]
     Rates(Box<RateArgs>),
     /// Import a list of numbers
