@@ -11,6 +11,8 @@ mod cli;
 mod client;
 mod demo;
 mod doctor;
+#[cfg(test)]
+mod documentation_tests;
 mod edit;
 mod endpoints;
 mod explain;
