@@ -1,37 +1,59 @@
 //! `cargo xtask check`: the part of the suite that is worth running after each change.
 
-use crate::nextest::{self, Tests};
+use crate::lane::{Lane, SCENARIOS};
 use crate::shell::{self, Failure, PROFILE, Run};
 use crate::stages::Stages;
-use crate::{junit, lint, packages, scripts, suite};
+use crate::suite::{BUILD, BUILD_AND_PACKAGES, PACKAGES, UPGRADE};
+use crate::{lint, nextest, packages, scripts};
 
 /// Without filters the quick tests; with filters the tests that they select, slow ones too.
 pub fn stages(filters: &[String]) -> Stages {
-    let stages = Stages::new("check")
-        .stage("packages", packages::tests)
+    let stages = Stages::new(Run::new("check").args(filters).line())
+        .background("packages", packages::tests)
         .stage("format", lint::format)
-        .stage("build", nextest::build);
+        .stage("build", nextest::build)
+        .join();
     let stages = if filters.is_empty() {
         stages
-            .stage("unit", || Tests::new("default", format!("not ({} | {SLOW})", suite::SCENARIOS)).run())
+            .stage("unit", unit_tests_and_ladders)
+            .needs(BUILD_AND_PACKAGES)
             .stage("seeds", seeds)
-            .stage("smoke", || Tests::new("scenarios", SMOKE).run())
+            .needs(BUILD)
+            .stage("smoke", || Lane::Scenarios.select(SMOKE).run())
+            .needs(BUILD_AND_PACKAGES)
+            .stage("timed", quick_timed_tests)
+            .needs(BUILD_AND_PACKAGES)
     } else {
         let filter = filterset(filters);
-        stages.stage("tests", move || selected(&filter))
+        stages.stage("tests", move || selected(&filter)).needs(BUILD_AND_PACKAGES)
     };
-    stages.stage("clippy", lint::clippy).stage("scripts", scripts::check)
+    stages.stage("clippy", lint::clippy).needs(BUILD).stage("scripts", scripts::check).needs(PACKAGES)
 }
 
-/// Runs the tests of a filterset, scenarios apart from the others, and fails if it selects none.
+/// Runs the tests of a filterset, one lane after the other, and fails if it selects none.
+///
+/// With the variables that `prove` sets, it runs them as `prove` does, so that it can rerun any failed test.
 pub fn selected(filter: &str) -> Result<(), Failure> {
-    let run = |profile, tests: String| {
-        Tests::new(profile, tests).run_with(|run| run.args(["--no-tests", "pass", "--ignore-default-filter"]))
+    let runnable = match std::env::var_os("BANYAN_RELEASE") {
+        Some(_) => filter.to_owned(),
+        None => format!("({filter}) - {UPGRADE}"),
     };
-    let others = run("default", format!("({filter}) - {}", suite::SCENARIOS));
-    let scenarios = run("scenarios", format!("({filter}) & {} - {}", suite::SCENARIOS, suite::UPGRADE));
-    others.and(scenarios)?;
-    if junit::outcomes().is_empty() {
+    let mut results = Vec::new();
+    for lane in [Lane::Unit, Lane::Simulation, Lane::Scenarios, Lane::Timed] {
+        let mut tests = match std::env::var_os("BANYAN_PROVE") {
+            Some(_) => lane.select_for_prove(&runnable),
+            None => lane.select(&runnable).ignore_default_filter(),
+        };
+        // The tests would inherit these anyway, but the command printed for a failed test must show them.
+        for key in ["BANYAN_PROVE", "BANYAN_RELEASE", "BANYAN_KERNEL", "BANYAN_PLANT"] {
+            if let Ok(value) = std::env::var(key) {
+                tests = tests.env(key, &value);
+            }
+        }
+        results.push(tests.allow_empty().run());
+    }
+    Failure::combine(results)?;
+    if !nextest::has_outcomes() {
         return Err(Failure::NoTests { filter: filter.to_owned() });
     }
     Ok(())
@@ -51,6 +73,15 @@ pub fn filterset<S: AsRef<str>>(words: &[S]) -> String {
     words.iter().map(one).collect::<Vec<_>>().join(" | ")
 }
 
+fn unit_tests_and_ladders() -> Result<(), Failure> {
+    let quick = format!("not ({SLOW})");
+    Failure::combine([Lane::Unit.select(&quick).run(), Lane::Simulation.select(&quick).run()])
+}
+
+fn quick_timed_tests() -> Result<(), Failure> {
+    Lane::Timed.select(&format!("{SMOKE} | not ({SCENARIOS} | {SLOW})")).allow_empty().run()
+}
+
 fn seeds() -> Result<(), Failure> {
     nextest::build()?;
     let jobs = shell::cores().to_string();
@@ -67,6 +98,12 @@ const SMOKE: &str = "test(/::(t10_reference|t60_rating)::|::(t10_an_account|t20_
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nothing_runs_beside_a_stage_with_timed_tests() {
+        assert!(stages(&[]).runs_alone("timed"));
+        assert!(stages(&["t20_nat".to_owned()]).runs_alone("tests"));
+    }
 
     #[test]
     fn a_filter_is_a_crate_or_a_part_of_a_name() {

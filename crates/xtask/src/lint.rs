@@ -9,7 +9,7 @@ use crate::{nextest, scripts};
 pub fn run() -> Result<(), Failure> {
     Stages::new("lint")
         .stage("format", format)
-        .stage("clippy", clippy)
+        .stage("clippy", clippy_with_benches)
         .stage("docs", docs)
         .stage("deny", deny)
         .stage("scripts", scripts::check)
@@ -23,13 +23,24 @@ pub fn format() -> Result<(), Failure> {
     Run::cargo("fmt").args(["--manifest-path", "tests/fuzz/Cargo.toml", "--check"]).run()
 }
 
-/// Clippy finds nothing, tests and benches included.
+/// Clippy finds nothing, tests included.
 pub fn clippy() -> Result<(), Failure> {
     if nextest::lints_in_build() {
         return nextest::build();
     }
+    clippy_on(&nextest::TARGETS)
+}
+
+/// As [`clippy`], benches included.
+pub fn clippy_with_benches() -> Result<(), Failure> {
+    clippy_on(&["--all-targets"])
+}
+
+fn clippy_on(targets: &[&str]) -> Result<(), Failure> {
     Run::cargo("clippy")
-        .args(["--profile", PROFILE, "--workspace", "--all-targets", "--", "-D", "warnings"])
+        .args(["--profile", PROFILE, "--workspace"])
+        .args(targets)
+        .args(["--", "-D", "warnings"])
         .run()
 }
 

@@ -14,14 +14,17 @@ mod ebpf;
 mod fuzz;
 mod install;
 mod junit;
+mod lane;
 mod lint;
 mod museum;
 mod nextest;
 mod package;
 mod packages;
+mod reports;
 mod requirements;
 mod scripts;
 mod shell;
+mod source;
 mod stages;
 mod suite;
 mod tools;
@@ -75,10 +78,15 @@ enum Command {
     },
     /// Every stage at full length, with long loads, soaks and packages; it takes hours.
     ///
-    /// Example: cargo xtask prove --only fuzz
+    /// The result of each stage is recorded in target/prove.tsv.
+    ///
+    /// Examples: cargo xtask prove --only fuzz, cargo xtask prove --resume
     Prove {
         #[command(flatten)]
         selection: Selection,
+        /// Skips the stages that have passed on exactly these source files.
+        #[arg(long)]
+        resume: bool,
         /// Adds stage `corpus`: explain-corpus on this directory.
         #[arg(long, value_name = "DIR")]
         corpus: Option<PathBuf>,
@@ -172,13 +180,15 @@ struct Selection {
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
         Command::Demo { arguments } => demo::run(&arguments),
-        Command::Check { filters, selection } => run_suite(check::stages(&filters), selection),
+        Command::Check { filters, selection } => run_suite(check::stages(&filters), selection, Stages::run),
         Command::Test { subject: Some(Subject::Requirements), .. } => requirements::run(),
         Command::Test { subject: None, selection } => {
-            run_suite(suite::stages(suite::Length::Test, None), selection)
+            run_suite(suite::stages(suite::Length::Test, None), selection, Stages::run)
         }
-        Command::Prove { selection, corpus } => {
-            run_suite(suite::stages(suite::Length::Prove, corpus), selection)
+        Command::Prove { selection, resume, corpus } => {
+            run_suite(suite::stages(suite::Length::Prove, corpus), selection, |stages| {
+                stages.run_recorded(resume)
+            })
         }
         Command::ExplainCorpus { corpus } => corpus::run(&corpus),
         Command::Bench { arguments } => bench::run(&arguments),
@@ -195,6 +205,7 @@ fn main() -> ExitCode {
         Err(Failure::Ended { code: Some(code), quiet: true, .. }) => {
             ExitCode::from(u8::try_from(code).unwrap_or(1))
         }
+        Err(Failure::Reported) => ExitCode::FAILURE,
         Err(failure) => {
             eprintln!("\ncargo xtask: {failure}");
             ExitCode::FAILURE
@@ -202,10 +213,14 @@ fn main() -> ExitCode {
     }
 }
 
-fn run_suite(stages: Stages, selection: Selection) -> Result<(), Failure> {
+fn run_suite(
+    stages: Stages,
+    selection: Selection,
+    run: impl FnOnce(Stages) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     if selection.list {
         stages.print_names();
         return Ok(());
     }
-    stages.select(&selection.only, &selection.skip)?.run()
+    run(stages.select(&selection.only, &selection.skip)?)
 }

@@ -1,28 +1,44 @@
 //! Builds the test programs and runs a selection of their tests with cargo-nextest. `.config/nextest.toml` has the order.
 
+use std::cell::RefCell;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::OnceLock;
 
-use crate::junit;
+use crate::junit::{self, Outcome};
+use crate::reports;
 use crate::shell::{self, Failure, PROFILE, Run};
 use crate::tools::NEXTEST;
 
-/// The targets that tests need. Benches are built only to be linted.
-const TARGETS: [&str; 4] = ["--lib", "--bins", "--tests", "--examples"];
+/// The targets that tests need: all but the benches.
+pub const TARGETS: [&str; 4] = ["--lib", "--bins", "--tests", "--examples"];
 
 /// The exit code of nextest when tests ran and one failed.
-const TEST_RUN_FAILED: i32 = 100;
+pub const TEST_RUN_FAILED: i32 = 100;
 
-/// Builds all programs and tests, once for each command. It lists them for [`Tests::run`], which then does not wait for a
-/// cargo that has locked the build folder.
+/// Builds all programs and tests. Each command attempts this only once.
 pub fn build() -> Result<(), Failure> {
-    static BUILT: Mutex<bool> = Mutex::new(false);
-    let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
-    if *built {
-        return Ok(());
-    }
-    workspace("build").args(TARGETS).args(lints_in_build().then_some("--benches")).run()?;
+    static SUCCEEDED: OnceLock<bool> = OnceLock::new();
+    attempt_once(&SUCCEEDED, || compile().and_then(|()| list_binaries()))
+}
+
+fn attempt_once(succeeded: &OnceLock<bool>, build: fn() -> Result<(), Failure>) -> Result<(), Failure> {
+    let mut result = Err(Failure::EarlierBuild);
+    let is_built = *succeeded.get_or_init(|| {
+        result = build();
+        result.is_ok()
+    });
+    if is_built { Ok(()) } else { result }
+}
+
+fn compile() -> Result<(), Failure> {
+    let built = workspace("build").args(TARGETS).args(["--timings"]).run();
+    let timings = shell::target().join("cargo-timings/cargo-timing.html");
+    Failure::combine([built, reports::keep(&timings, "build-timings.html")])
+}
+
+/// Lists the test programs for [`Tests::run`], which then does not wait for a cargo that has locked the build folder.
+fn list_binaries() -> Result<(), Failure> {
     let list = with_clippy(nextest("list")?)
         .args(["--cargo-profile", PROFILE, "--workspace", "--cargo-quiet"])
         .args(TARGETS)
@@ -31,7 +47,6 @@ pub fn build() -> Result<(), Failure> {
     for (run, path) in [(list, binaries()), (metadata, packages())] {
         fs::write(&path, run.read()?).map_err(|error| Failure::File { path, error })?;
     }
-    *built = true;
     Ok(())
 }
 
@@ -49,6 +64,17 @@ pub fn lints_in_build() -> bool {
     std::env::var_os("BANYAN_LINT_IN_BUILD").is_some()
 }
 
+/// `cargo xtask`, preceded by those of our variables without which it would rebuild the workspace.
+pub fn xtask_command() -> String {
+    let mut run = Run::new("cargo").args(["xtask"]);
+    for key in ["CARGO_INCREMENTAL", "BANYAN_LINT_IN_BUILD"] {
+        if let Some(value) = std::env::var_os(key) {
+            run = run.env(key, value);
+        }
+    }
+    run.line()
+}
+
 /// Every cargo that uses the build needs the same wrapper, or it builds the workspace again.
 fn with_clippy(run: Run) -> Run {
     if lints_in_build() {
@@ -64,24 +90,61 @@ pub struct Tests {
     profile: &'static str,
     /// A filterset of nextest.
     filter: String,
+    options: Vec<&'static str>,
+    variables: Vec<(&'static str, String)>,
 }
 
 impl Tests {
     /// The tests that a filterset selects, under a profile.
     pub fn new(profile: &'static str, filter: impl Into<String>) -> Tests {
-        Tests { profile, filter: filter.into() }
+        Tests { profile, filter: filter.into(), options: Vec::new(), variables: Vec::new() }
     }
 
-    /// Runs them.
+    /// Uses another profile.
+    pub fn profile(self, profile: &'static str) -> Self {
+        Self { profile, ..self }
+    }
+
+    /// Includes the tests that the profile's default filter excludes.
+    pub fn ignore_default_filter(mut self) -> Self {
+        self.options.push("--ignore-default-filter");
+        self
+    }
+
+    /// Succeeds even if no test is selected.
+    pub fn allow_empty(mut self) -> Self {
+        self.options.push("--no-tests=pass");
+        self
+    }
+
+    /// Sets an environment variable for the tests.
+    pub fn env(mut self, key: &'static str, value: &str) -> Self {
+        self.variables.push((key, value.to_owned()));
+        self
+    }
+
+    /// Makes loads and soaks run at their full length.
+    pub fn full_length(self) -> Self {
+        self.env("BANYAN_PROVE", "1")
+    }
+
+    /// Runs them, and keeps their results for [`take_outcomes`].
     pub fn run(&self) -> Result<(), Failure> {
-        self.run_with(|run| run)
-    }
-
-    /// The same, with more arguments or variables.
-    pub fn run_with(&self, more: impl FnOnce(Run) -> Run) -> Result<(), Failure> {
-        let outcome = more(self.command()?).run();
-        junit::keep(&shell::root().join("target/nextest").join(self.profile).join("junit.xml"))?;
-        outcome
+        let report = shell::root().join("target/nextest").join(self.profile).join("junit.xml");
+        // An interrupted run or the museum may have left one.
+        let _absent = fs::remove_file(&report);
+        let result = self.command()?.run();
+        for mut outcome in junit::parse(&fs::read_to_string(&report).unwrap_or_default()) {
+            outcome.variables.extend_from_slice(&self.variables);
+            OUTCOMES.with_borrow_mut(|outcomes| outcomes.push(outcome));
+        }
+        reports::keep(&report, &reports::unused_xml_name(self.profile))?;
+        match result {
+            Err(Failure::Ended { code: Some(TEST_RUN_FAILED), .. }) => {
+                Err(Failure::Tests { profile: self.profile })
+            }
+            other => other,
+        }
     }
 
     /// Whether they pass without this variable and fail with it. Prints nothing.
@@ -90,13 +153,34 @@ impl Tests {
             && self.command()?.env(key, value).code()? == Some(TEST_RUN_FAILED))
     }
 
-    fn command(&self) -> Result<Run, Failure> {
+    /// Builds the tests, and returns the command that runs them.
+    pub fn command(&self) -> Result<Run, Failure> {
         build()?;
-        Ok(nextest("run")?
+        let mut run = nextest("run")?
             .args(["--binaries-metadata".into(), binaries(), "--cargo-metadata".into(), packages()])
             .args(["--profile", self.profile, "--filterset", &self.filter])
-            .env("BANYAN_BIN", shell::banyan()))
+            .args(&self.options)
+            .env("BANYAN_BIN", shell::banyan());
+        for (key, value) in &self.variables {
+            run = run.env(key, value);
+        }
+        Ok(run)
     }
+}
+
+thread_local! {
+    /// The results of the current stage's tests. Concurrent stages have separate threads.
+    static OUTCOMES: RefCell<Vec<Outcome>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Removes and returns the results of the tests that this thread has run.
+pub fn take_outcomes() -> Vec<Outcome> {
+    OUTCOMES.take()
+}
+
+/// Whether [`take_outcomes`] would return any.
+pub fn has_outcomes() -> bool {
+    OUTCOMES.with_borrow(|outcomes| !outcomes.is_empty())
 }
 
 fn nextest(subcommand: &str) -> Result<Run, Failure> {
@@ -109,4 +193,23 @@ fn binaries() -> PathBuf {
 
 fn packages() -> PathBuf {
     shell::target().join(PROFILE).join("test-packages.json")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_build_is_not_attempted_again() {
+        let succeeded = OnceLock::new();
+        assert!(matches!(attempt_once(&succeeded, || Run::new("false").run()), Err(Failure::Ended { .. })));
+        assert!(matches!(attempt_once(&succeeded, || Ok(())), Err(Failure::EarlierBuild)));
+    }
+
+    #[test]
+    fn a_successful_build_is_not_repeated() {
+        let succeeded = OnceLock::new();
+        assert!(attempt_once(&succeeded, || Ok(())).is_ok());
+        assert!(attempt_once(&succeeded, || Run::new("false").run()).is_ok());
+    }
 }

@@ -6,23 +6,25 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::junit::{self, Outcome};
+use crate::junit::Outcome;
 use crate::shell::{self, Failure};
-use crate::{check, nextest};
+use crate::stages::summary;
+use crate::{check, nextest, reports};
 
 /// Runs every test that is named for a requirement, and prints the table.
 pub fn run() -> Result<(), Failure> {
     let (requirements, tests) = (requirements()?, all_tests()?);
     let wanted: Vec<&str> = tests.iter().map(|test| test.name.as_str()).collect();
     println!("== {} tests are named for {} requirements", wanted.len(), requirements.len());
-    junit::clear()?;
+    reports::clear()?;
     nextest::build()?;
     // The table shows each test that failed or did not run.
     let _failure = check::selected(&check::filterset(&wanted));
-    let outcomes = junit::outcomes();
+    let outcomes = nextest::take_outcomes();
     let results = results(&outcomes);
     let rows: Vec<Row<'_>> = requirements.iter().map(|it| Row::of(it, &tests, &results)).collect();
     print!("{}", report(&rows));
+    print!("{}", summary::failed_tests(&nextest::xtask_command(), &outcomes));
     let unmet = rows.iter().filter(|row| row.verdict() == Verdict::Unmet);
     let unmet: Vec<&str> = unmet.map(|row| row.requirement.number.as_str()).collect();
     if unmet.is_empty() { Ok(()) } else { Err(Failure::Unmet { numbers: unmet.join(" ") }) }
@@ -49,7 +51,7 @@ enum Level {
 impl Level {
     fn of(file: &Path) -> Level {
         let folders = [("tests/ladders/providers", Level::Example), ("tests/scenarios", Level::Processes)];
-        let found = folders.iter().find(|(folder, _)| file.parent().is_some_and(|it| it.ends_with(folder)));
+        let found = folders.iter().find(|(folder, _)| file.ancestors().any(|it| it.ends_with(folder)));
         found.map_or(Level::Unit, |(_, level)| *level)
     }
 
@@ -164,7 +166,7 @@ fn read(path: &Path) -> Result<String, Failure> {
 
 /// The result of each test, by its name without modules.
 fn results(outcomes: &[Outcome]) -> BTreeMap<&str, &str> {
-    let verdict = |it: &Outcome| if it.passed { "ok" } else { "FAILED" };
+    let verdict = |it: &Outcome| if it.failure.is_none() { "ok" } else { "FAILED" };
     outcomes.iter().filter_map(|it| Some((it.name.rsplit("::").next()?, verdict(it)))).collect()
 }
 
@@ -262,7 +264,11 @@ mod tests {
             ["tests/tests/ladders/providers/a.rs", "crates/a/src/lib.rs", "tests/tests/scenarios/a.rs"];
         let test = |(name, file)| Test { name, level: Level::of(Path::new(file)) };
         let tests: Vec<Test> = tests_in(source).into_iter().zip(files).map(test).collect();
-        let outcome = |(name, passed): (&str, bool)| Outcome { name: name.to_owned(), seconds: 0.0, passed };
+        let outcome = |(name, passed): (&str, bool)| Outcome {
+            name: name.to_owned(),
+            failure: (!passed).then(String::new),
+            ..Outcome::default()
+        };
         let outcomes = [("a::kw06_it_does", true), ("t1_kw7_kw8", true), ("kw9", false)].map(outcome);
         let rows: Vec<Row<'_>> =
             requirements.iter().map(|it| Row::of(it, &tests, &results(&outcomes))).collect();

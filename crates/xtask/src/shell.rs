@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
+use std::time::Instant;
 
 /// One command to run at the root of the repository.
 #[derive(Debug)]
@@ -195,8 +196,27 @@ pub enum Failure {
     Missed { plants: String },
     /// A filter that selects no test.
     NoTests { filter: String },
-    /// A stage of a suite failed; the table has been printed.
-    Stage { suite: &'static str, stage: &'static str, cause: Box<Failure> },
+    /// Tests ran, and at least one failed.
+    Tests { profile: &'static str },
+    /// The build has already failed during this command.
+    EarlierBuild,
+    /// Several independent steps failed.
+    Several(Vec<Failure>),
+    /// Stages failed; the summary has been printed.
+    Reported,
+}
+
+impl Failure {
+    /// Combines the results of independent steps. Unlike `collect`, it goes on after a failure.
+    pub fn combine(results: impl IntoIterator<Item = Result<(), Failure>>) -> Result<(), Failure> {
+        let mut failures: Vec<Failure> = results.into_iter().filter_map(Result::err).collect();
+        failures.dedup_by(|later, _| matches!(later, Self::EarlierBuild));
+        match failures.len() {
+            0 => Ok(()),
+            1 => Err(failures.remove(0)),
+            _ => Err(Self::Several(failures)),
+        }
+    }
 }
 
 impl fmt::Display for Failure {
@@ -219,12 +239,13 @@ impl fmt::Display for Failure {
             Self::NoTests { filter } => {
                 write!(f, "no test matches `{filter}`; give a crate or a part of a test's name")
             }
-            Self::Stage { suite, stage, cause } => {
-                write!(
-                    f,
-                    "{suite} stopped at stage `{stage}`: {cause}\nRun that stage alone: cargo xtask {suite} --only {stage}"
-                )
+            Self::Tests { profile } => write!(f, "tests failed (nextest profile `{profile}`)"),
+            Self::EarlierBuild => f.write_str("the build has already failed"),
+            Self::Several(failures) => {
+                let lines: Vec<String> = failures.iter().map(Failure::to_string).collect();
+                f.write_str(&lines.join("\n"))
             }
+            Self::Reported => f.write_str("stages failed"),
         }
     }
 }
@@ -258,7 +279,14 @@ pub fn exists(program: &str) -> bool {
     std::env::split_paths(&path).chain(["/usr/sbin".into()]).any(|dir| dir.join(program).is_file())
 }
 
-fn quoted(word: &str) -> String {
+/// The current time.
+#[allow(clippy::disallowed_methods, reason = "a build tool measures real time")]
+pub fn now() -> Instant {
+    Instant::now()
+}
+
+/// A word as it is typed in a shell.
+pub fn quoted(word: &str) -> String {
     if word.is_empty() || word.contains([' ', '*', '$', ';', '\'']) {
         format!("'{}'", word.replace('\'', "'\\''"))
     } else {
@@ -307,6 +335,16 @@ mod tests {
         let log = std::fs::read_to_string(&path).expect("the log");
         std::fs::remove_file(&path).expect("it is ours");
         assert!(log.starts_with("   $ sh -c") && log.contains("SCHED_IDLE"), "{log}");
+    }
+
+    #[test]
+    fn combined_steps_all_run_and_all_failures_are_kept() {
+        let steps =
+            ["exit 1", "exit 0", "exit 2"].iter().map(|script| Run::new("sh").args(["-c", script]).run());
+        assert_eq!(
+            Failure::combine(steps).expect_err("two steps fail").to_string(),
+            "`sh -c 'exit 1'` ended with exit status: 1\n`sh -c 'exit 2'` ended with exit status: 2"
+        );
     }
 
     #[test]

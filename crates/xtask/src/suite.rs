@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
+use crate::lane::Lane;
 use crate::nextest::{self, Tests};
-use crate::shell::{Failure, PROFILE, Run};
-use crate::stages::Stages;
+use crate::shell::{self, Failure, PROFILE, Run};
+use crate::stages::{Action, Stages};
 use crate::{
     alerts, compose, corpus, ebpf, fuzz, install, lint, museum, package, packages, scripts, upgrade,
 };
@@ -29,12 +30,8 @@ impl Length {
 
 /// The rules of ARCHITECTURE.md, as a filterset.
 const ARCHITECTURE: &str = "(package(=tests) & test(/^architecture::/))";
-/// Real nodes between real peers.
-pub const SCENARIOS: &str = "(package(=tests) & test(/^scenarios::/))";
-/// Whole worlds in virtual time: they need no particular share of the CPU.
-const WORLDS: &str = "(binary_id(=simulation::suite) | package(=tests) & test(/^ladders::/))";
-/// The long simulations: the stored plans, and the worlds that show that each fault takes effect.
-const BITES: &str = "test(/^bites::|::a_hundred_seeds_|::stored_plans_/)";
+/// The simulations that only `prove` runs: a hundred seeds, and the worlds that show that each fault takes effect.
+const LONG_SIMULATIONS: &str = "test(/^bites::|::a_hundred_seeds_/)";
 /// The scenarios that need further installations.
 const HOOK_PEERS: &str = "test(/::t70_(hook_peers|service_peers|storage)::/)";
 /// The scenarios with media on loopback, which `prove` runs once more with the kernel path.
@@ -42,45 +39,87 @@ const MEDIA: &str = "test(/^scenarios::(t20_rehome_audio|t30_(audio|contact_cent
 /// The scenario that needs the program of a release.
 pub const UPGRADE: &str = "test(::t70_upgrade::)";
 
-/// All stages. The scenarios mostly wait, so whatever only computes runs beside them. `corpus` is where the messages of
-/// RFC 4475 and 5118 are, for who has them.
+/// The prerequisite of a stage that uses the compiled workspace.
+pub const BUILD: &[&str] = &["build"];
+/// The prerequisite of a stage that uses installed programs.
+pub const PACKAGES: &[&str] = &["packages"];
+/// The prerequisites of a stage that uses both.
+pub const BUILD_AND_PACKAGES: &[&str] = &["build", "packages"];
+
+/// All stages. The scenarios mostly wait, so whatever only computes runs beside them. `corpus` is the folder with the
+/// messages of RFC 4475 and 5118, if there is one.
 pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
-    let stages = Stages::new(length.suite())
+    let mut command = length.suite().to_owned();
+    if let Some(corpus) = &corpus {
+        command += &format!(" --corpus {}", shell::quoted(&corpus.to_string_lossy()));
+    }
+    let clippy = match length {
+        Length::Test => lint::clippy,
+        Length::Prove => lint::clippy_with_benches,
+    };
+    let mut stages = Stages::new(command)
         .background("packages", packages::tests)
         .stage("format", lint::format)
         .stage("build", nextest::build)
-        .join()
-        .idle("clippy", lint::clippy)
-        .stage("unit", || {
-            Tests::new("default", format!("not ({ARCHITECTURE} | {SCENARIOS} | {WORLDS})")).run()
-        })
-        .stage("architecture", || Tests::new("default", ARCHITECTURE).run())
+        .idle("clippy", clippy)
+        .needs(BUILD)
+        .stage("architecture", || Lane::Unit.select(ARCHITECTURE).run())
+        .needs(BUILD)
+        // Some unit tests use SIPp or kcat.
+        .stage("unit", || Lane::Unit.select(&format!("not {ARCHITECTURE}")).run())
+        .needs(BUILD_AND_PACKAGES)
         .idle("simulation", move || simulation(length))
-        .idle("docs-examples", || nextest::workspace("test").args(["--doc"]).run())
+        .needs(BUILD)
+        .idle(
+            "docs-examples",
+            after_build(|| nextest::workspace("test").args(["--doc", "--no-fail-fast"]).run()),
+        )
+        .needs(BUILD)
         .idle("scripts", scripts::check)
-        .stage("scenarios", move || scenarios(length))
-        .join();
-    let stages = match corpus {
-        Some(corpus) => stages.stage("corpus", move || corpus::check(&corpus)),
-        None => stages,
-    };
-    match length {
-        Length::Test => stages.on_request("docs", lint::docs).on_request("deny", lint::deny),
-        // Each takes minutes. What the fuzz targets assert, seeded tests of each crate assert, too.
-        Length::Prove => stages
-            .stage("docs", lint::docs)
-            .stage("deny", lint::deny)
-            .stage("ebpf", ebpf::check)
-            .stage("kernel", || Tests::new("scenarios", MEDIA).run_with(|run| run.env("BANYAN_KERNEL", "on")))
-            .stage("alerts", alerts::check)
-            .stage("hooks", || packages::hook_peers().and_then(|()| Tests::new("prove", HOOK_PEERS).run()))
-            .stage("install", install::check)
-            .stage("twice", package::check)
-            .stage("compose", compose::check)
-            .stage("upgrade", upgrade_from_each_release)
-            .stage("museum", museum::all)
-            .stage("fuzz", || fuzz::run(FUZZ_SECONDS, &[])),
+        .needs(PACKAGES)
+        .stage("scenarios", move || real_time(Lane::Scenarios, length))
+        .needs(BUILD_AND_PACKAGES)
+        .join()
+        .stage("timed", move || real_time(Lane::Timed, length))
+        .needs(BUILD_AND_PACKAGES);
+    if let Some(corpus) = corpus {
+        stages = stages.stage("corpus", after_build(move || corpus::check(&corpus))).needs(BUILD);
     }
+    match length {
+        Length::Test => stages.on_request("docs", lint::docs).needs(BUILD).on_request("deny", lint::deny),
+        Length::Prove => append_prove_stages(stages),
+    }
+}
+
+/// Each of these takes minutes. What the fuzz targets assert, seeded tests of each crate assert, too.
+fn append_prove_stages(stages: Stages) -> Stages {
+    stages
+        .stage("docs", lint::docs)
+        .needs(BUILD)
+        .stage("deny", lint::deny)
+        .stage("ebpf", ebpf::check)
+        .stage("kernel", || in_both_lanes(|lane| lane.select(MEDIA).env("BANYAN_KERNEL", "on")))
+        .needs(BUILD_AND_PACKAGES)
+        .stage("alerts", alerts::check)
+        .stage("hooks", hooks)
+        .needs(BUILD_AND_PACKAGES)
+        .stage("install", after_build(install::check))
+        .needs(BUILD)
+        .stage("twice", after_build(package::check))
+        .needs(BUILD)
+        .stage("compose", after_build(compose::check))
+        .needs(BUILD)
+        .stage("upgrade", after_build(|| Failure::combine(upgrade::RELEASES.map(upgrade_from))))
+        .needs(BUILD_AND_PACKAGES)
+        .stage("museum", museum::all)
+        .needs(BUILD_AND_PACKAGES)
+        .stage("fuzz", || fuzz::run(FUZZ_SECONDS, &[]))
+        .needs(BUILD_AND_PACKAGES)
+}
+
+/// Builds first even under `--only`. Otherwise the result of an old binary would be recorded for the current source.
+fn after_build(action: impl Action) -> impl Action {
+    || nextest::build().and_then(|()| action())
 }
 
 /// The run time of each fuzz target.
@@ -93,35 +132,50 @@ pub fn product() -> Result<(), Failure> {
 
 fn simulation(length: Length) -> Result<(), Failure> {
     match length {
-        Length::Test => Tests::new("simulation", format!("{WORLDS} - {BITES}")).run(),
-        Length::Prove => Tests::new("simulation", WORLDS).run(),
+        Length::Test => Lane::Simulation.select(&format!("not {LONG_SIMULATIONS}")).run(),
+        Length::Prove => Lane::Simulation.select_for_prove("all()").run(),
     }
 }
 
-fn scenarios(length: Length) -> Result<(), Failure> {
+/// The scenarios or the timed tests, except those that have a stage of their own.
+fn real_time(lane: Lane, length: Length) -> Result<(), Failure> {
+    let filter = format!("not ({UPGRADE} | {HOOK_PEERS})");
     match length {
-        Length::Test => Tests::new("scenarios", SCENARIOS).run(),
-        Length::Prove => {
-            Tests::new("prove", format!("{SCENARIOS} - {UPGRADE} - {HOOK_PEERS}")).run_with(at_full_length)
-        }
+        Length::Test => lane.select(&filter).run(),
+        Length::Prove => lane.select_for_prove(&filter).full_length().run(),
     }
 }
 
-/// A rolling upgrade, from each release to this program.
-fn upgrade_from_each_release() -> Result<(), Failure> {
-    upgrade::RELEASES.into_iter().try_for_each(|release| {
-        let program = upgrade::program_of(release)?;
-        Tests::new("prove", UPGRADE).run_with(|run| at_full_length(run).env("BANYAN_RELEASE", program))
+fn hooks() -> Result<(), Failure> {
+    packages::hook_peers()?;
+    in_both_lanes(|lane| lane.select_for_prove(HOOK_PEERS))
+}
+
+/// A rolling upgrade from a release to this program.
+fn upgrade_from(release: &'static str) -> Result<(), Failure> {
+    let program = upgrade::program_of(release)?;
+    in_both_lanes(|lane| {
+        lane.select_for_prove(UPGRADE).full_length().env("BANYAN_RELEASE", &program.to_string_lossy())
     })
 }
 
-fn at_full_length(run: Run) -> Run {
-    run.env("BANYAN_PROVE", "1")
+/// Runs a selection of scenarios, and then the timed ones among them, if any.
+fn in_both_lanes(select: impl Fn(Lane) -> Tests) -> Result<(), Failure> {
+    Failure::combine([select(Lane::Scenarios).run(), select(Lane::Timed).allow_empty().run()])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nothing_runs_beside_a_stage_with_timed_tests() {
+        assert!(stages(Length::Test, None).runs_alone("timed"));
+        assert!(!stages(Length::Test, None).runs_alone("scenarios"));
+        for name in ["timed", "kernel", "hooks", "upgrade"] {
+            assert!(stages(Length::Prove, None).runs_alone(name), "{name}");
+        }
+    }
 
     #[test]
     fn the_corpus_is_a_stage_only_where_there_is_one() {

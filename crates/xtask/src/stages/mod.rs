@@ -1,69 +1,22 @@
-//! A list of stages: run in order or in the background, timed, ended at the first failure, summed up in a table.
+//! A list of stages, run in order or in the background. A failure stops only the stages that need the failed one.
 
-use std::fs::{self, File};
-use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+mod history;
+mod stage;
+pub mod summary;
 
-use crate::junit;
-use crate::shell::{Background, Failure};
+use std::thread::{self, ScopedJoinHandle};
 
-/// One stage of a suite.
-struct Stage {
-    name: &'static str,
-    mode: Mode,
-    /// The number of joins before it.
-    phase: usize,
-    action: Box<dyn FnOnce() -> Result<(), Failure> + Send>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
-    Foreground,
-    /// Runs only if `--only` names it.
-    OnRequest,
-    Background,
-    Idle,
-}
-
-/// The result and the duration of a stage.
-type Ended = (Result<(), Failure>, Duration);
-
-impl Stage {
-    fn run(self) -> Ended {
-        let begun = now();
-        ((self.action)(), begun.elapsed())
-    }
-
-    /// Runs it in a thread. Its output goes to a file, which is printed if it fails.
-    fn spawn(self) -> JoinHandle<Ended> {
-        let (name, path) = (self.name, junit::folder().join(format!("{}.log", self.name)));
-        println!("\n== {name}: in the background, see {}", path.display());
-        thread::spawn(move || {
-            match File::create(&path) {
-                Ok(log) => Background { log, is_idle: self.mode == Mode::Idle }.enter(),
-                Err(error) => return (Err(Failure::File { path, error }), Duration::ZERO),
-            }
-            let ended = self.run();
-            if ended.0.is_err() {
-                print!("\n== {name}\n{}", String::from_utf8_lossy(&fs::read(path).unwrap_or_default()));
-            }
-            announce(name, ended)
-        })
-    }
-}
-
-fn announce(name: &str, ended: Ended) -> Ended {
-    println!("== {name}: {}, {}", verdict(&ended), seconds(ended.1));
-    ended
-}
-
-fn verdict(ended: &Ended) -> &'static str {
-    if ended.0.is_ok() { "ok" } else { "FAILED" }
-}
+use self::history::History;
+use self::stage::{Mode, Report, Stage, Verdict};
+use crate::shell::{self, Failure};
+use crate::{nextest, reports};
 
 /// The stages of a suite, in order.
 pub struct Stages {
-    suite: &'static str,
+    /// The arguments of `cargo xtask` that run this suite.
+    command: String,
+    /// The names of all stages, selected or not.
+    names: Vec<&'static str>,
     stages: Vec<Stage>,
     phase: usize,
 }
@@ -74,9 +27,9 @@ pub trait Action: FnOnce() -> Result<(), Failure> + Send + 'static {}
 impl<F: FnOnce() -> Result<(), Failure> + Send + 'static> Action for F {}
 
 impl Stages {
-    /// An empty suite.
-    pub fn new(suite: &'static str) -> Self {
-        Self { suite, stages: Vec::new(), phase: 0 }
+    /// An empty suite, which `cargo xtask COMMAND` runs.
+    pub fn new(command: impl Into<String>) -> Self {
+        Self { command: command.into(), names: Vec::new(), stages: Vec::new(), phase: 0 }
     }
 
     /// Appends a stage.
@@ -99,13 +52,21 @@ impl Stages {
         self.push(name, Mode::Idle, action)
     }
 
+    /// The stage appended last waits for these stages, if they are selected, and is not run if one of them fails.
+    pub fn needs(mut self, names: &'static [&'static str]) -> Self {
+        assert!(names.iter().all(|name| self.names.contains(name)), "{names:?} must be earlier stages");
+        self.stages.last_mut().expect("a stage was appended").needs = names;
+        self
+    }
+
     /// The following stages wait for those in the background.
     pub fn join(self) -> Self {
         Self { phase: self.phase + 1, ..self }
     }
 
     fn push(mut self, name: &'static str, mode: Mode, action: impl Action) -> Self {
-        self.stages.push(Stage { name, mode, phase: self.phase, action: Box::new(action) });
+        self.names.push(name);
+        self.stages.push(Stage { name, mode, phase: self.phase, needs: &[], action: Box::new(action) });
         self
     }
 
@@ -137,107 +98,173 @@ impl Stages {
         }
     }
 
-    /// Runs the stages until one fails; prints the slowest tests and the table either way.
+    /// Runs the stages and prints a summary.
     ///
     /// # Errors
-    /// The first failure, with its stage.
+    /// [`Failure::Reported`] if any stage failed.
     pub fn run(self) -> Result<(), Failure> {
-        junit::clear()?;
-        let (suite, begun) = (self.suite, now());
-        let mut lines: Vec<_> = self.stages.iter().map(|it| (it.name, "not run", Duration::ZERO)).collect();
-        let mut failed = None;
-        for (name, ended) in self.perform() {
-            for line in lines.iter_mut().filter(|line| line.0 == name) {
-                *line = (name, verdict(&ended), ended.1);
-            }
-            failed = failed.or(ended.0.err().map(|cause| (name, Box::new(cause))));
-        }
-        print!("{}{}", junit::slowest(junit::outcomes()), table(suite, &lines, begun.elapsed()));
-        failed.map_or(Ok(()), |(stage, cause)| Err(Failure::Stage { suite, stage, cause }))
+        reports::clear()?;
+        self.run_and_summarize(None)
     }
 
-    /// The stages that ran. One that was started is always waited for.
-    fn perform(self) -> Vec<(&'static str, Ended)> {
-        let wait = |(name, thread): (&'static str, JoinHandle<Ended>)| {
-            (name, thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-        };
-        let (mut ended, mut running, mut phase) = (Vec::new(), Vec::new(), 0);
-        for stage in self.stages {
-            if std::mem::replace(&mut phase, stage.phase) != stage.phase {
-                ended.extend(running.drain(..).map(wait));
-            }
-            if ended.iter().any(|(_, (outcome, _))| outcome.is_err()) {
-                break;
-            }
-            let name = stage.name;
-            if matches!(stage.mode, Mode::Foreground | Mode::OnRequest) {
-                println!("\n== {name}");
-                ended.push((name, announce(name, stage.run())));
-            } else {
-                running.push((name, stage.spawn()));
+    /// As [`Stages::run`], and records each result. With `resume`, skips what has passed on the current source.
+    pub fn run_recorded(mut self, resume: bool) -> Result<(), Failure> {
+        let history = History::open();
+        if resume {
+            self.skip_passed(&history);
+            reports::create()?;
+        } else {
+            reports::clear()?;
+        }
+        self.run_and_summarize(Some(&history))
+    }
+
+    /// A stage that a remaining one needs runs again, because another command may have replaced its products.
+    fn skip_passed(&mut self, history: &History) {
+        let mut remaining = Vec::new();
+        for stage in self.stages.iter().rev() {
+            if remaining.contains(&stage.name) || !history.has_passed(stage.name) {
+                remaining.push(stage.name);
+                remaining.extend(stage.needs);
             }
         }
-        ended.extend(running.into_iter().map(wait));
-        ended
+        for stage in self.stages.extract_if(.., |stage| !remaining.contains(&stage.name)) {
+            println!("== {}: skipped, it has passed on this source", stage.name);
+        }
+    }
+
+    fn run_and_summarize(mut self, history: Option<&History>) -> Result<(), Failure> {
+        let started = shell::now();
+        let reports = self.perform(history);
+        print!("{}", summary::slowest(&reports));
+        print!("{}", summary::table(&self.command, &reports, started.elapsed()));
+        print!("{}", summary::failures(&nextest::xtask_command(), &self.command, &reports));
+        if let Some(history) = history {
+            print!("{}", history.table(&self.names));
+        }
+        println!("\n{}", summary::totals(&reports));
+        if reports.iter().all(Report::passed) { Ok(()) } else { Err(Failure::Reported) }
+    }
+
+    /// Returns a report for each selected stage, in the order of the suite.
+    fn perform(&mut self, history: Option<&History>) -> Vec<Report> {
+        let mut reports: Vec<Report> = Vec::new();
+        thread::scope(|scope| {
+            let mut running: Vec<Running<'_>> = Vec::new();
+            for stage in self.stages.drain(..) {
+                let awaited = running
+                    .extract_if(.., |other| other.phase < stage.phase || stage.needs.contains(&other.name));
+                reports.extend(awaited.map(Running::wait));
+                let failed =
+                    reports.iter().find(|report| stage.needs.contains(&report.name) && !report.passed());
+                if let Some(failed) = failed {
+                    reports.push(Report::new(stage.name, Verdict::NotRun { needs: failed.name }));
+                } else if stage.mode.is_background() {
+                    running.push(Running {
+                        name: stage.name,
+                        phase: stage.phase,
+                        thread: scope.spawn(move || stage.run(history)),
+                    });
+                } else {
+                    reports.push(stage.run(history));
+                }
+            }
+            reports.extend(running.into_iter().map(Running::wait));
+        });
+        reports.sort_by_key(|report| self.names.iter().position(|name| *name == report.name));
+        reports
+    }
+
+    /// Whether no background stage can be running while this stage runs.
+    #[cfg(test)]
+    pub fn runs_alone(&self, name: &str) -> bool {
+        let phase = self.stages.iter().find(|stage| stage.name == name).expect("the stage exists").phase;
+        !self.stages.iter().any(|stage| stage.phase == phase && stage.mode.is_background())
     }
 }
 
-fn table(suite: &str, lines: &[(&str, &str, Duration)], total: Duration) -> String {
-    let mut text = format!("\ncargo xtask {suite}\n");
-    for (name, verdict, took) in lines {
-        text.push_str(&format!("  {name:<14} {verdict:<8} {:>9}\n", seconds(*took)));
+/// A stage in the background.
+struct Running<'scope> {
+    name: &'static str,
+    phase: usize,
+    thread: ScopedJoinHandle<'scope, Report>,
+}
+
+impl Running<'_> {
+    fn wait(self) -> Report {
+        self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
-    let verdict = if lines.iter().all(|(_, verdict, _)| *verdict == "ok") { "ok" } else { "FAILED" };
-    text.push_str(&format!("  {:<14} {verdict:<8} {:>9}\n", "total", seconds(total)));
-    text
-}
-
-fn seconds(duration: Duration) -> String {
-    format!("{:.1} s", duration.as_secs_f64())
-}
-
-#[allow(clippy::disallowed_methods, reason = "a build tool measures real time")]
-fn now() -> Instant {
-    Instant::now()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::sync::mpsc::channel;
 
     use super::*;
     use crate::shell::Run;
+    use crate::source::Source;
 
-    fn verdicts(stages: Stages) -> Vec<(&'static str, &'static str)> {
-        fs::create_dir_all(junit::folder()).expect("a folder for logs");
-        stages.perform().iter().map(|(name, ended)| (*name, verdict(ended))).collect()
+    fn verdicts(mut stages: Stages) -> Vec<(&'static str, &'static str)> {
+        reports::create().expect("a folder for logs");
+        stages.perform(None).iter().map(|report| (report.name, report.verdict.label())).collect()
+    }
+
+    fn pass() -> Result<(), Failure> {
+        Ok(())
+    }
+
+    fn fail() -> Result<(), Failure> {
+        Run::new("false").run()
     }
 
     #[test]
-    fn stages_after_a_failure_are_not_run() {
-        let stages = Stages::new("test").stage("a", || Ok(())).stage("b", || Run::new("false").run());
-        assert_eq!(verdicts(stages.stage("c", || Ok(()))), [("a", "ok"), ("b", "FAILED")]);
+    fn a_failure_stops_only_the_stages_that_need_it() {
+        let stages = Stages::new("test").stage("a", fail).stage("b", pass).needs(&["a"]).stage("c", pass);
+        assert_eq!(verdicts(stages), [("a", "FAILED"), ("b", "not run"), ("c", "ok")]);
     }
 
     #[test]
-    fn a_failure_names_its_stage_and_how_to_run_it_alone() {
-        let cause = Box::new(Run::new("false").run().expect_err("false fails"));
-        assert_eq!(
-            Failure::Stage { suite: "test", stage: "b", cause }.to_string(),
-            "test stopped at stage `b`: `false` ended with exit status: 1\nRun that stage alone: cargo xtask test --only b"
-        );
-    }
-
-    #[test]
-    fn a_stage_in_the_background_runs_beside_the_next_and_its_failure_ends_the_suite_at_the_join() {
-        let (tell, told) = channel::<()>();
+    fn a_stage_is_not_run_if_the_build_failed_within_another_stage() {
         let stages = Stages::new("test")
-            .background("waits", move || told.recv().map_or(Ok(()), |()| Run::new("false").run()))
-            .stage("tells", move || tell.send(()).or(Ok(())))
+            .stage("a", || Failure::combine([Err(Failure::EarlierBuild), Err(Failure::EarlierBuild)]));
+        assert_eq!(verdicts(stages), [("a", "not run")]);
+    }
+
+    #[test]
+    fn a_background_stage_runs_beside_the_next_until_one_needs_it() {
+        let (sender, receiver) = channel::<()>();
+        let stages = Stages::new("test")
+            .background("waits", move || receiver.recv().map_or(Ok(()), |()| fail()))
+            .stage("sends", move || sender.send(()).or(Ok(())))
+            .stage("later", pass)
+            .needs(&["waits"]);
+        assert_eq!(verdicts(stages), [("waits", "FAILED"), ("sends", "ok"), ("later", "not run")]);
+        fs::remove_file(reports::folder().join("waits.log")).expect("it wrote a log");
+    }
+
+    #[test]
+    fn a_stage_after_a_join_starts_when_the_background_has_ended() {
+        let (sender, receiver) = channel();
+        let stages = Stages::new("test")
+            .background("joined", move || sender.send(Run::new("true").run()).or(Ok(())))
             .join()
-            .stage("later", || Ok(()));
-        assert_eq!(verdicts(stages), [("tells", "ok"), ("waits", "FAILED")]);
-        fs::remove_file(junit::folder().join("waits.log")).expect("it wrote a log");
+            .stage("alone", move || receiver.try_recv().expect("the background stage has ended"));
+        assert_eq!(verdicts(stages), [("joined", "ok"), ("alone", "ok")]);
+        fs::remove_file(reports::folder().join("joined.log")).expect("it wrote a log");
+    }
+
+    #[test]
+    fn a_resumed_run_has_the_stages_that_have_not_passed_and_what_they_need() {
+        let path = std::env::temp_dir().join(format!("banyan-xtask-resume-{}", std::process::id()));
+        let history = History::at(path.clone(), || Source { commit: "a".to_owned(), digest: Some(1) });
+        let suite =
+            || Stages::new("prove").stage("build", pass).stage("a", pass).stage("b", fail).needs(&["build"]);
+        suite().perform(Some(&history));
+        let mut resumed = suite().stage("c", pass);
+        resumed.skip_passed(&history);
+        assert_eq!(verdicts(resumed), [("build", "ok"), ("b", "FAILED"), ("c", "ok")]);
+        fs::remove_file(path).expect("the results were recorded");
     }
 
     #[test]
@@ -262,14 +289,5 @@ mod tests {
         let stages = Stages::new("test").stage("a", || Ok(())).stage("b", || Ok(())).stage("c", || Ok(()));
         let both = ["a".to_owned(), "b".to_owned()];
         assert_eq!(verdicts(stages.select(&both, &["b".to_owned()]).expect("both are known")), [("a", "ok")]);
-    }
-
-    #[test]
-    fn the_table_shows_each_stage_and_the_total() {
-        let lines =
-            [("lint", "ok", Duration::from_millis(1_500)), ("unit", "FAILED", Duration::from_secs(2))];
-        let text = table("test", &lines, Duration::from_millis(3_500));
-        assert!(text.contains("  lint           ok           1.5 s\n"), "{text}");
-        assert!(text.contains("  total          FAILED       3.5 s\n"), "{text}");
     }
 }
