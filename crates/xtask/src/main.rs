@@ -118,15 +118,10 @@ enum Command {
         /// The targets; left out: all of them.
         targets: Vec<String>,
     },
-    /// Plants one bug after the other and lets the simulation find each; prints which seed did, by what.
+    /// Plants one bug after the other, and prints the seed or the test that catches each.
     ///
-    /// Example: cargo xtask museum --jobs 2 cseq-reused
-    #[command(disable_help_flag = true)]
-    Museum {
-        /// Handed to `banyan-sim museum` unchanged.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
+    /// Examples: cargo xtask museum cseq lease, cargo xtask museum --budget 10m
+    Museum(museum::Options),
     /// Makes packages for people without a compiler, in target/package: .deb, .rpm and an OCI image.
     ///
     /// Examples: cargo xtask package, cargo xtask package deb
@@ -193,7 +188,7 @@ fn main() -> ExitCode {
         Command::ExplainCorpus { corpus } => corpus::run(&corpus),
         Command::Bench { arguments } => bench::run(&arguments),
         Command::Fuzz { seconds, targets } => fuzz::run(seconds, &targets),
-        Command::Museum { arguments } => museum::run(&arguments),
+        Command::Museum(options) => museum::run(&options),
         Command::Package { kinds, program } => package::run(&kinds, program),
         Command::Screenshot { minutes } => demo::screenshot(minutes),
         Command::Ebpf => ebpf::build(),

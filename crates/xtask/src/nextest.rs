@@ -147,12 +147,6 @@ impl Tests {
         }
     }
 
-    /// Whether they pass without this variable and fail with it. Prints nothing.
-    pub fn fail_with(&self, key: &str, value: &str) -> Result<bool, Failure> {
-        Ok(self.command()?.code()? == Some(0)
-            && self.command()?.env(key, value).code()? == Some(TEST_RUN_FAILED))
-    }
-
     /// Builds the tests, and returns the command that runs them.
     pub fn command(&self) -> Result<Run, Failure> {
         build()?;

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// One command to run at the root of the repository.
 #[derive(Debug)]
@@ -45,6 +45,15 @@ impl Run {
     pub fn env(mut self, key: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
         self.environment.push((key.as_ref().to_owned(), value.as_ref().to_owned()));
         self
+    }
+
+    /// Sends the command SIGTERM after `limit`. Its exit code is then [`TIMED_OUT`].
+    pub fn with_timeout(self, limit: Duration) -> Self {
+        // Zero would disable the timeout. With `--foreground`, Ctrl-C still reaches the command.
+        let seconds = format!("{:.3}", limit.as_secs_f64().max(0.001));
+        let mut arguments = vec!["--foreground".into(), seconds.into(), self.program];
+        arguments.extend(self.arguments);
+        Self { program: "timeout".into(), arguments, ..self }
     }
 
     /// Passes on the command's exit code when it fails, without an error message of ours.
@@ -125,7 +134,8 @@ impl Run {
         line
     }
 
-    fn judge(&self, status: ExitStatus) -> Result<(), Failure> {
+    /// Fails unless the command ended with 0.
+    pub fn judge(&self, status: ExitStatus) -> Result<(), Failure> {
         if status.success() {
             return Ok(());
         }
@@ -137,7 +147,8 @@ impl Run {
         })
     }
 
-    fn unstarted(&self, error: io::Error) -> Failure {
+    /// The failure of a command that could not be started.
+    pub fn unstarted(&self, error: io::Error) -> Failure {
         Failure::Unstarted { line: self.line(), error }
     }
 }
@@ -192,8 +203,10 @@ pub enum Failure {
     Fuzz { target: String, replay: String },
     /// Requirements without a test that succeeds; the table has been printed.
     Unmet { numbers: String },
-    /// Planted bugs with which their tests do not fail.
-    Missed { plants: String },
+    /// Planted bugs that nothing caught.
+    Missed { bugs: String },
+    /// A filter that selects no planted bug.
+    NoBugs { filter: String },
     /// A filter that selects no test.
     NoTests { filter: String },
     /// Tests ran, and at least one failed.
@@ -233,8 +246,12 @@ impl fmt::Display for Failure {
                 write!(f, "fuzz target {target} found a crashing input; replay it with `{replay}`")
             }
             Self::Unmet { numbers } => write!(f, "without a test, or with one that failed: {numbers}"),
-            Self::Missed { plants } => {
-                write!(f, "not caught by their tests: {plants}. Try BANYAN_PLANT=BUG cargo xtask check TEST")
+            Self::Missed { bugs } => write!(f, "planted bugs were missed; rerun: cargo xtask museum {bugs}"),
+            Self::NoBugs { filter } => {
+                write!(
+                    f,
+                    "no planted bug has `{filter}` in its name; `target/{PROFILE}/banyan-sim plants` lists them"
+                )
             }
             Self::NoTests { filter } => {
                 write!(f, "no test matches `{filter}`; give a crate or a part of a test's name")
@@ -297,6 +314,9 @@ pub fn quoted(word: &str) -> String {
 /// Prefixes of the package variables that cargo sets for a program.
 const OURS: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
 
+/// The exit code of timeout(1) when it has ended its command.
+pub const TIMED_OUT: i32 = 124;
+
 /// One profile for everything that runs: nothing is built twice.
 pub const PROFILE: &str = "ci";
 
@@ -345,6 +365,12 @@ mod tests {
             Failure::combine(steps).expect_err("two steps fail").to_string(),
             "`sh -c 'exit 1'` ended with exit status: 1\n`sh -c 'exit 2'` ended with exit status: 2"
         );
+    }
+
+    #[test]
+    fn a_timeout_of_zero_ends_the_command_too() {
+        let run = Run::new("sleep").args(["600"]).with_timeout(Duration::ZERO);
+        assert_eq!(run.code().expect("timeout runs"), Some(TIMED_OUT));
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub struct Arguments {
     pub seed: Option<u64>,
     /// Many of them.
     pub seeds: Option<Range<u64>>,
-    /// For how long a sweep goes on at most.
+    /// For how long a sweep or the museum goes on at most.
     pub minutes: Option<f64>,
     /// The number of parallel processes.
     pub jobs: usize,
@@ -42,6 +42,8 @@ pub struct Arguments {
     pub seeds_max: u64,
     /// Whether they are searched in drawn worlds even if a stored plan names them.
     pub anew: bool,
+    /// Whether the museum omits the heading and the totals of its table.
+    pub rows_only: bool,
     /// The file into which the plan is written.
     pub save: Option<String>,
 }
@@ -66,6 +68,7 @@ impl Arguments {
             names: Vec::new(),
             seeds_max: 1_000,
             anew: false,
+            rows_only: false,
             save: None,
         };
         let mut words = words.iter();
@@ -108,6 +111,7 @@ impl Arguments {
             "--digest" => Some(&mut self.digest),
             "--busy" => Some(&mut self.cut.busy),
             "--anew" => Some(&mut self.anew),
+            "--rows-only" => Some(&mut self.rows_only),
             _ => None,
         }
     }

@@ -43,8 +43,9 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
        banyan-sim manners              what peers may do beside: --manner NAME has it alone in any world, --manner rude has
                                        what a rude world draws
        banyan-sim plants               the bugs that a build with assertions can plant: --plant NAME, with any seed
-       banyan-sim museum [--jobs N] [--seeds-max N] [--anew] [NAME …]
-                                       searches each of them in its stored plans, else (or with --anew) in drawn worlds
+       banyan-sim museum [--jobs N] [--seeds-max N] [--minutes M] [--anew] [--rows-only] [NAME …]
+                                       searches each of them in its stored plans, else (or with --anew) in drawn worlds;
+                                       exits with 3 if none was missed but the time ran out
        banyan-sim speed [--rate N] [--seconds N]
                                        simulated seconds per second of CPU, without faults";
 

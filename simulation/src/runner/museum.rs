@@ -49,8 +49,45 @@ struct Catch {
 /// The result of the search for a mutant.
 struct Hunt {
     caught: Option<Catch>,
+    /// Whether the time ran out before all seeds were tried.
+    is_cut_off: bool,
     seeds: u64,
     cpu_s: f64,
+}
+
+/// The totals over all mutants.
+#[derive(Default)]
+struct Totals {
+    caught: usize,
+    missed: usize,
+    not_tried: usize,
+    seeds: u64,
+    cpu_s: f64,
+}
+
+impl Totals {
+    /// Adds one mutant. Each of its searches must catch it.
+    fn add(&mut self, hunts: &[Hunt]) {
+        if hunts.iter().all(|hunt| hunt.caught.is_some()) {
+            self.caught += 1;
+        } else if hunts.iter().any(|hunt| hunt.caught.is_none() && !hunt.is_cut_off) {
+            self.missed += 1;
+        } else {
+            self.not_tried += 1;
+        }
+        for hunt in hunts {
+            self.seeds += hunt.seeds;
+            self.cpu_s += hunt.cpu_s;
+        }
+    }
+
+    fn exit_code(&self) -> u8 {
+        match (self.missed, self.not_tried) {
+            (0, 0) => 0,
+            (0, _) => OUT_OF_TIME,
+            _ => 1,
+        }
+    }
 }
 
 /// Activates the mutant that the command line names, if any.
@@ -117,40 +154,60 @@ pub fn hunt(arguments: &Arguments) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    println!("{:32} {:>6} {:>6} {:>7}  caught by", "bug", "seed", "seeds", "CPU s");
-    let (mut seeds, mut cpu_s, mut caught) = (0, 0.0, 0);
-    for plant in &plants {
-        let mut is_caught = true;
-        for search in Search::of(plant, &plans) {
-            let hunt = match one(&search, arguments) {
-                Ok(hunt) => hunt,
-                Err(code) => return code,
-            };
-            println!("{}", line(&search.name, &hunt));
-            (seeds, cpu_s) = (seeds + hunt.seeds, cpu_s + hunt.cpu_s);
-            is_caught &= hunt.caught.is_some();
-        }
-        caught += usize::from(is_caught);
+    match search_all(&plants, &plans, arguments) {
+        Ok(totals) => ExitCode::from(totals.exit_code()),
+        Err(code) => code,
     }
-    println!("{caught} of {} planted bugs are caught, by {seeds} seeds in {cpu_s:.0} s of CPU", plants.len());
-    if caught == plants.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Runs the searches for these mutants and prints the table.
+fn search_all(
+    plants: &[&'static Plant],
+    plans: &[(String, Stored)],
+    arguments: &Arguments,
+) -> Result<Totals, ExitCode> {
+    #[expect(clippy::disallowed_methods, reason = "the budget is in real time")]
+    let started = std::time::Instant::now();
+    let is_out_of_time =
+        || arguments.minutes.is_some_and(|minutes| started.elapsed().as_secs_f64() > minutes * 60.0);
+    if !arguments.rows_only {
+        println!("{:32} {:>6} {:>6} {:>7}  caught by", "bug", "seed", "seeds", "CPU s");
+    }
+    let mut totals = Totals::default();
+    for plant in plants {
+        let mut hunts = Vec::new();
+        for search in Search::of(plant, plans) {
+            let hunt = one(&search, arguments, is_out_of_time)?;
+            println!("{}", line(&search.name, &hunt));
+            hunts.push(hunt);
+        }
+        totals.add(&hunts);
+    }
+    if !arguments.rows_only {
+        let Totals { caught, missed, not_tried, seeds, cpu_s } = totals;
+        println!(
+            "{caught} caught, {missed} missed, {not_tried} not tried; {seeds} seeds in {cpu_s:.0} s of CPU"
+        );
+    }
+    Ok(totals)
 }
 
 fn line(name: &str, hunt: &Hunt) -> String {
     let (seed, clause) = match &hunt.caught {
         Some(Catch { seed, clause }) => (seed.to_string(), clause.as_str()),
+        None if hunt.is_cut_off => ("-".to_owned(), "(out of time)"),
         None => ("-".to_owned(), "NOTHING"),
     };
     format!("{name:32} {seed:>6} {:>6} {:>7.1}  {clause}", hunt.seeds, hunt.cpu_s)
 }
 
-/// Runs one seed after the other until one catches the bug.
-fn one(search: &Search, arguments: &Arguments) -> Result<Hunt, ExitCode> {
+/// Runs one seed after the other until one catches the bug. The time is checked between seeds.
+fn one(search: &Search, arguments: &Arguments, is_out_of_time: impl Fn() -> bool) -> Result<Hunt, ExitCode> {
     let mut left = (search.first_seed..).take(arguments.seeds_max as usize).peekable();
     let planted = [&search.options[..], &["--plant".to_owned(), search.plant.name.to_owned()]].concat();
     let (before, mut running) = (sweep::cpu_seconds(), Vec::new());
     let (mut seeds, mut caught): (u64, Option<Catch>) = (0, None);
-    while caught.is_none() && (left.peek().is_some() || !running.is_empty()) {
+    while caught.is_none() && seeds < arguments.seeds_max && !is_out_of_time() {
         while let Some(seed) = left.next_if(|_| running.len() < arguments.jobs) {
             running.push(sweep::start(seed, &planted)?);
         }
@@ -164,7 +221,8 @@ fn one(search: &Search, arguments: &Arguments) -> Result<Hunt, ExitCode> {
         }
     }
     running.into_iter().for_each(sweep::end);
-    Ok(Hunt { caught, seeds, cpu_s: sweep::cpu_seconds() - before })
+    let is_cut_off = caught.is_none() && seeds < arguments.seeds_max;
+    Ok(Hunt { caught, is_cut_off, seeds, cpu_s: sweep::cpu_seconds() - before })
 }
 
 /// Whether a failing seed passes without the mutant; otherwise it has caught another bug.
@@ -188,6 +246,8 @@ fn clause(ran: &Ran) -> String {
     }
 }
 
+/// The exit code when no mutant was missed, but some were not tried.
+const OUT_OF_TIME: u8 = 3;
 const ENDS: &str = "a run comes to its end";
 /// A run takes seconds; a world that spins takes all that there is.
 const RUN_CPU_S_MAX: f64 = 120.0;
@@ -224,8 +284,19 @@ mod tests {
     }
 
     #[test]
+    fn a_search_that_runs_out_of_time_is_not_a_miss() {
+        let arguments = Arguments::parse(&[]).unwrap();
+        let cut_off = || one(&Search::of(&PLANTS[0], &[])[0], &arguments, || true).unwrap();
+        let mut totals = Totals::default();
+        totals.add(&[cut_off()]);
+        assert_eq!((totals.not_tried, totals.missed, totals.exit_code()), (1, 0, 3));
+        totals.add(&[Hunt { is_cut_off: false, ..cut_off() }, cut_off()]);
+        assert_eq!((totals.not_tried, totals.missed, totals.exit_code()), (1, 1, 1));
+    }
+
+    #[test]
     fn what_nobody_catches_stands_out() {
-        let hunt = Hunt { caught: None, seeds: 1_000, cpu_s: 421.25 };
+        let hunt = Hunt { caught: None, is_cut_off: false, seeds: 1_000, cpu_s: 421.25 };
         assert_eq!(line("bug", &hunt), "bug                                   -   1000   421.2  NOTHING");
     }
 }

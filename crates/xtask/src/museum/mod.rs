@@ -1,49 +1,125 @@
 //! `cargo xtask museum`: every planted bug must be caught, by the simulation or by the test that it names.
 
-use crate::nextest::{self, Tests};
+mod bug;
+mod options;
+mod tally;
+
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use self::bug::Bug;
+pub use self::options::Options;
+use self::tally::{Tally, Verdict};
+use crate::nextest::{self, TEST_RUN_FAILED, Tests};
 use crate::shell::{self, Failure, PROFILE, Run};
+use crate::source::Source;
 
-/// Runs the tests of the bugs that the arguments name, or of all; then hands the arguments to `banyan-sim museum`.
-pub fn run(arguments: &[String]) -> Result<(), Failure> {
+/// Tries the selected bugs one after the other, until the budget is spent.
+pub fn run(options: &Options) -> Result<(), Failure> {
     nextest::build()?;
-    let simulation = || Run::new(shell::target().join(PROFILE).join("banyan-sim"));
-    let plants = simulation().args(["plants"]).read()?;
-    let mut missed = Vec::new();
-    for (plant, test) in with_tests(&plants, arguments) {
-        let is_caught =
-            Tests::new("default", format!("test(/(^|::){test}$/)")).fail_with("BANYAN_PLANT", plant)?;
-        println!("{plant:32} {}", if is_caught { test } else { "NOTHING" });
-        missed.extend((!is_caught).then_some(plant));
+    let listing = simulation("plants").read()?;
+    let mut bugs = bug::select(&listing, &options.filters)?;
+    if options.budget.is_some() {
+        bug::rotate_for_commit(&mut bugs, &Source::read(&shell::root()).commit);
     }
-    simulation().args(["museum"]).args(arguments).speaks_for_itself().run()?;
-    if missed.is_empty() { Ok(()) } else { Err(Failure::Missed { plants: missed.join(", ") }) }
+    let museum = Museum { options, started: shell::now() };
+    let mut tally = Tally::new(bugs.len());
+    println!("{:18}{:32} {:>6} {:>6} {:>7}  caught by", "", "bug", "seed", "seeds", "CPU s");
+    for (index, bug) in bugs.iter().enumerate() {
+        if museum.time_left() == Some(Duration::ZERO) {
+            break;
+        }
+        let trial = museum.try_bug(bug)?;
+        for row in trial.rows.lines() {
+            println!("{:>3}/{:<3} {:>6} s  {row}", index + 1, bugs.len(), museum.started.elapsed().as_secs());
+        }
+        tally.add(bug.name, trial.verdict);
+    }
+    println!("\n{tally}");
+    tally.result()
 }
 
-/// The whole of it, as many seeds at once as there are cores.
+/// Tries all bugs, without a budget.
 pub fn all() -> Result<(), Failure> {
-    run(&["--jobs".to_owned(), shell::cores().to_string()])
+    run(&Options::default())
 }
 
-/// From the list of `banyan-sim plants`: the bugs that name a test and are meant by the arguments, with that test.
-fn with_tests<'a>(plants: &'a str, arguments: &[String]) -> Vec<(&'a str, &'a str)> {
-    let name = |line: &'a str| line.split(' ').next().unwrap_or_default();
-    let is_named = |line: &&'a str| arguments.iter().any(|word| word == name(line));
-    let all = !plants.lines().any(|line| is_named(&line));
-    let meant = plants.lines().filter(|line| all || is_named(line));
-    meant.filter_map(|line| Some((name(line), line.split_once(" --test ")?.1))).collect()
+/// One run of the command.
+struct Museum<'a> {
+    options: &'a Options,
+    started: Instant,
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// The result for one bug, with its rows of the table.
+struct Trial {
+    verdict: Verdict,
+    rows: String,
+}
 
-    #[test]
-    fn names_select_bugs_and_options_do_not() {
-        let plants =
-            "one  wrong (I-1) --nodes 9\ntwo  wrong (I-2) --test second\nthree  wrong (I-3) --test third\n";
-        let chosen = |line: &str| with_tests(plants, &line.split(' ').map(str::to_owned).collect::<Vec<_>>());
-        assert_eq!(chosen("--jobs 2"), [("two", "second"), ("three", "third")]);
-        assert_eq!(chosen("--jobs 2 one three"), [("three", "third")]);
-        assert_eq!(chosen("one"), []);
+impl Museum<'_> {
+    fn try_bug(&self, bug: &Bug<'_>) -> Result<Trial, Failure> {
+        let Some(test) = bug.test else { return self.simulate(bug.name) };
+        let tested = self.test(bug.name, test)?;
+        if !self.options.anew {
+            return Ok(tested);
+        }
+        let simulated = self.simulate(bug.name)?;
+        Ok(Trial { verdict: tested.verdict.max(simulated.verdict), rows: tested.rows + &simulated.rows })
+    }
+
+    /// The test must pass without the bug and fail with it.
+    fn test(&self, bug: &str, test: &str) -> Result<Trial, Failure> {
+        let tests = Tests::new("default", format!("test(/(^|::){test}$/)")).ignore_default_filter();
+        let cut_off = (Verdict::NotTried, "(out of time)".to_owned());
+        let (verdict, detail) = match self.exit_code(&tests)? {
+            Some(0) => match self.exit_code(&tests.env("BANYAN_PLANT", bug))? {
+                Some(TEST_RUN_FAILED) => (Verdict::Caught, test.to_owned()),
+                Some(shell::TIMED_OUT) => cut_off,
+                _ => (Verdict::Missed, format!("NOTHING: {test} does not fail")),
+            },
+            Some(shell::TIMED_OUT) => cut_off,
+            _ => (Verdict::Missed, format!("NOTHING: {test} is missing, or fails without the bug")),
+        };
+        Ok(Trial { verdict, rows: format!("{bug:54}  {detail}\n") })
+    }
+
+    fn exit_code(&self, tests: &Tests) -> Result<Option<i32>, Failure> {
+        let run = tests.command()?;
+        match self.time_left() {
+            Some(left) => run.with_timeout(left).code(),
+            None => run.code(),
+        }
+    }
+
+    fn simulate(&self, bug: &str) -> Result<Trial, Failure> {
+        let mut run = simulation("museum").args(["--rows-only", bug]).args(self.options.for_simulation());
+        if let Some(left) = self.time_left() {
+            // The option must be above zero.
+            let minutes = left.as_secs_f64().max(0.001) / 60.0;
+            run = run.args(["--minutes", &minutes.to_string()]);
+        }
+        let output = run.command().stderr(Stdio::inherit()).output().map_err(|error| run.unstarted(error))?;
+        let verdict = match output.status.code() {
+            Some(SIMULATION_MISSED) => Verdict::Missed,
+            Some(SIMULATION_OUT_OF_TIME) => Verdict::NotTried,
+            _ => {
+                run.judge(output.status)?;
+                Verdict::Caught
+            }
+        };
+        Ok(Trial { verdict, rows: String::from_utf8_lossy(&output.stdout).into_owned() })
+    }
+
+    /// `None` without a budget.
+    fn time_left(&self) -> Option<Duration> {
+        self.options.budget.map(|budget| budget.saturating_sub(self.started.elapsed()))
     }
 }
+
+fn simulation(command: &str) -> Run {
+    Run::new(shell::target().join(PROFILE).join("banyan-sim")).args([command])
+}
+
+// Exit codes of `banyan-sim museum`.
+const SIMULATION_MISSED: i32 = 1;
+const SIMULATION_OUT_OF_TIME: i32 = 3;
