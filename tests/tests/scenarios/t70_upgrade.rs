@@ -3,11 +3,13 @@
 
 use std::time::Duration;
 
+use cluster::APPLY_VERSION;
+use serde_json::Value;
 use tests::node::{Node, instead};
 use tests::orders::{Load, office};
 use tests::stack::{Stack, Telephone};
 use tests::trio::{Setup, Trio, items};
-use tests::wait;
+use tests::{http, wait};
 
 use super::t30_flow::{self, AGENT_HERTZ, CALLER_HERTZ, MENU};
 
@@ -18,8 +20,11 @@ const HOLD_S: f64 = 20.0;
 #[test]
 fn t70_a_cluster_of_a_release_is_upgraded_node_by_node_with_calls_up() {
     let mut cluster = Trio::start(&released(), office);
+    let released_version = await_version(&cluster, |version| version > 0);
     let mut placed = 0;
     for id in 1..=3 {
+        // The version must not rise while any node still runs the release.
+        assert_eq!(await_version(&cluster, |version| version >= released_version), released_version);
         // Half of the calls are up when the node goes, and half begin while old and new nodes are one cluster.
         let load = Load::start(cluster.home(id), cluster.pbx(), (40, 4), HOLD_S);
         placed += 40;
@@ -34,6 +39,8 @@ fn t70_a_cluster_of_a_release_is_upgraded_node_by_node_with_calls_up() {
         );
         assert_agree(&cluster);
     }
+    // The release may already have this version, in which case nothing is raised.
+    await_version(&cluster, |version| version == u64::from(APPLY_VERSION));
     assert_eq!(cluster.settle(placed).len(), placed);
     cluster.assert_no_panic();
 }
@@ -99,9 +106,31 @@ fn upgrade(cluster: &mut Trio, id: u8) {
     drain(cluster, id);
     assert!(cluster.node_mut(id).stop().success(), "{}", cluster.node(id).log_tail());
     // Without a launcher: today's program.
-    cluster.node_mut(id).start();
+    cluster.node_mut(id).spawn();
+    // A drain outlasts the restart, so the node is ready only after `resume`.
+    wait::until("the node has rejoined and is still drained", PATIENCE, || {
+        http::get(cluster.node(id).http(), "/readyz").is_ok_and(|answer| answer.body.contains("is drained"))
+    });
     cluster.ordered(id, &["resume", &id.to_string()]);
+    cluster.node_mut(id).wait_ready();
     cluster.spread();
+}
+
+/// Waits until all nodes report the same `apply_version` and `is_expected` accepts it.
+fn await_version(cluster: &Trio, is_expected: impl Fn(u64) -> bool) -> u64 {
+    let mut versions = Vec::new();
+    let agreed = wait::for_some(PATIENCE, || {
+        versions = cluster.running().map(apply_version).collect();
+        let first = versions[0]?;
+        (is_expected(first) && versions.iter().all(|version| *version == Some(first))).then_some(first)
+    });
+    assert!(agreed.is_some(), "unexpected apply_version at the nodes: {versions:?}");
+    agreed.unwrap_or_default()
+}
+
+fn apply_version(node: &Node) -> Option<u64> {
+    let status = http::get(node.http(), "/v1/status").ok()?;
+    serde_json::from_str::<Value>(&status.body).ok()?["apply_version"].as_u64()
 }
 
 /// All nodes know each other, and no state differs.
