@@ -1,36 +1,42 @@
-//! Data of the first release (`tests/data/first`) loads completely: `banyan get` returns what it returned then.
+//! The data of each release (`tests/data`) loads completely: the nodes report what `expected.json` recorded then.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::Value;
+use cluster::APPLY_VERSION;
+use serde_json::{Value, json};
 use tests::node::Node;
 use tests::place::Place;
 use tests::shortage::Clock;
-use tests::{http, source, wait};
+use tests::{http, netns, source, wait};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The network that the samples were made on, without its last number.
 const THEN: &str = "127.0.27.";
-/// Kinds that are compared in full. Nodes and homes have this test's addresses; registrations are compared separately.
-const KINDS: [&str; 8] = ["tenants", "trunks", "numbers", "gateways", "flows", "tariffs", "regions", "cdrs"];
+/// The password of the user in the samples of 0.3.
+const PASSWORD: &str = "sample-user-password-1";
 
 /// A sample, opened by the nodes that wrote it.
 struct Sample {
-    name: &'static str,
+    name: String,
     expected: Value,
     nodes: Vec<Node>,
 }
 
 impl Sample {
     /// Starts `count` nodes on it, with the clock set to the sample's date, since registrations expire.
-    fn open(name: &'static str, count: u8) -> Sample {
+    fn open(release: &str, name: &str, count: u8) -> Sample {
+        // All samples have the same link addresses, and their resources name hosts that must not be contacted.
+        netns::isolate();
+        let name = format!("{release}/{name}");
         let place = Arc::new(Place::take().expect("a block of loopback addresses is free"));
         let mut nodes: Vec<Node> = (1..=count).map(|id| Node::member(place.clone(), id)).collect();
-        let archive = source::root().join(format!("tests/data/first/{name}.tar.gz"));
+        let archive = source::root().join(format!("tests/data/{name}.tar.gz"));
         for node in &mut nodes {
             let unpacked = Command::new("tar")
                 .arg("-C")
@@ -61,36 +67,134 @@ impl Sample {
     /// Every node has everything that was recorded.
     fn assert_whole(&self) {
         for node in &self.nodes {
+            // Outbound registrations appear after a moment, and requests fail during an election.
             let mut lost = Vec::new();
-            for kind in KINDS {
-                let Some(then) = self.expected["get"][kind].as_array() else { continue };
-                let now = node.get(kind, &[]);
-                then.iter().for_each(|item| compare(kind, item, find(&now, item), &mut lost));
-            }
-            let then = self.expected["get"]["registrations"].as_array().expect("some are registered");
-            // Outbound registrations appear after a moment.
-            wait::until("all are there", PATIENCE, || node.get("registrations", &[]).len() >= then.len());
-            let registered = node.get("registrations", &[]);
-            for then in then {
-                // Outbound registrations are made again, so only name and gateway must match.
-                let fields: &[&str] = if then["direction"] == "in" { &INBOUND } else { &["name", "gateway"] };
-                for field in fields {
-                    let now = find(&registered, then).and_then(|now| now.get(*field));
-                    compare(&format!("registration {} {field}", then["name"]), &then[*field], now, &mut lost);
-                }
-            }
+            wait::for_some(PATIENCE, || {
+                lost.clear();
+                self.compare_listings(node, &mut lost);
+                self.compare_others(node, &mut lost);
+                compare_weekly_count(node, &mut lost);
+                lost.is_empty().then_some(())
+            });
             assert!(lost.is_empty(), "{}, node {}:\n{}", self.name, node.id(), lost.join("\n"));
-            self.assert_counts(node);
         }
     }
 
-    /// The trunk had one call left this week.
-    fn assert_counts(&self, node: &Node) {
-        let body = http::get(node.http(), "/v1/trunks/pbx?describe=true").expect("the node answers").body;
-        let trunk: Value = serde_json::from_str(&body).expect("JSON");
-        let limit = trunk["limits"]["per_week"].as_u64();
-        assert_eq!(trunk["in_use"]["week"].as_u64().map(|used| used + 1), limit, "{}: {body}", self.name);
+    /// Compares the output of `banyan get` for each recorded kind.
+    fn compare_listings(&self, node: &Node, lost: &mut Vec<String>) {
+        for (kind, recorded) in self.expected["get"].as_object().expect("listings were recorded") {
+            // These have this test's addresses.
+            if kind == "nodes" || kind == "homes" {
+                continue;
+            }
+            let current = list(node, &["get", kind]);
+            for then in recorded.as_array().expect("a listing is an array") {
+                if kind == "registrations" {
+                    compare_registration(then, find(&current, then), lost);
+                } else {
+                    compare(kind, then, find(&current, then), lost);
+                }
+            }
+        }
     }
+
+    /// Compares the stored data that is not a resource. The samples of 0.1 have none.
+    fn compare_others(&self, node: &Node, lost: &mut Vec<String>) {
+        for (key, then) in self.expected["others"].as_object().into_iter().flatten() {
+            compare(key, then, self.read_other(node, key).as_ref(), lost);
+        }
+    }
+
+    /// The current value for a key of `others` in `expected.json`.
+    fn read_other(&self, node: &Node, key: &str) -> Option<Value> {
+        let others = &self.expected["others"];
+        let month = self.expected["at"].as_str()?.get(.."YYYY-MM".len())?;
+        let get = |path: &str| get_json(node, path);
+        let value = match key {
+            "balance" => get("/v1/balances/customer")["balance"].as_str()?.parse().ok()?,
+            "balances" => {
+                json!({ "customer": get("/v1/balances/customer"), "shop": get("/v1/balances/shop") })
+            }
+            "tokens" => list(node, &["token", "list"]).iter().map(|token| token["name"].clone()).collect(),
+            "users" => get("/v1/users")["items"].clone(),
+            "sign-in" => sign_in(node, &others["users"][0]["name"])?,
+            "deck" => get("/v1/tariffs/deck/rates?limit=1000"),
+            "prompts" => json!([
+                download(node, "/v1/prompts/hold.wav"),
+                download(node, "/v1/prompts/hold.wav?tenant=shop"),
+            ]),
+            "block lists" => json!([
+                get("/v1/blocklists/destinations"),
+                get("/v1/blocklists/callers"),
+                get("/v1/blocklists/callers?tenant=shop"),
+            ]),
+            "look-up key" => get("/v1/trunks/office/lookup-key"),
+            "payments" | "fees" => {
+                get(&format!("/v1/statements/shop?month={month}&format=json"))[key].clone()
+            }
+            "usage" => get(&format!("/v1/usage?by=tenant,gateway,destination&since={month}")),
+            "recordings" => {
+                let ids = others[key].as_object()?.keys();
+                ids.map(|id| (id, download(node, &format!("/v1/recordings/{id}")))).collect()
+            }
+            // An unknown key is reported as lost.
+            _ => return None,
+        };
+        Some(value)
+    }
+}
+
+fn compare_registration(then: &Value, now: Option<&Value>, lost: &mut Vec<String>) {
+    // Outbound registrations are made again, so only name and gateway must match.
+    let fields: &[&str] = if then["direction"] == "in" { &INBOUND } else { &["name", "gateway"] };
+    for field in fields {
+        let path = format!("registration {} {field}", then["name"]);
+        compare(&path, &then[*field], now.and_then(|now| now.get(*field)), lost);
+    }
+}
+
+/// In each sample, the trunk `pbx` has one call left in its week.
+fn compare_weekly_count(node: &Node, lost: &mut Vec<String>) {
+    let trunk = get_json(node, "/v1/trunks/pbx?describe=true");
+    match (trunk["in_use"]["week"].as_u64(), trunk["limits"]["per_week"].as_u64()) {
+        (Some(used), Some(limit)) if used + 1 == limit => {}
+        (used, limit) => lost.push(format!("trunk pbx: had one call left, has used {used:?} of {limit:?}")),
+    }
+}
+
+/// The items that a command lists; none if it fails.
+fn list(node: &Node, command: &[&str]) -> Vec<Value> {
+    let output = node.banyan([command, &["-o", "json"]].concat());
+    eprint!("{}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap_or_default()
+}
+
+/// The body of a response; null if there is none.
+fn get_json(node: &Node, path: &str) -> Value {
+    let body = http::get(node.http(), path).map(|answer| answer.body).unwrap_or_default();
+    serde_json::from_str(&body).unwrap_or_default()
+}
+
+/// "works", or the body of the refusal.
+fn sign_in(node: &Node, user: &Value) -> Option<Value> {
+    let body = json!({ "name": user, "password": PASSWORD }).to_string();
+    let header = "Content-Type: application/json\r\n";
+    let answer = http::request_with(node.http(), "POST", "/v1/session", header, &body).ok()?;
+    Some(if answer.status < 300 { "works".into() } else { answer.body.into() })
+}
+
+/// The size and SHA-256 of a binary response. `http::get` returns only text.
+fn download(node: &Node, path: &str) -> Option<Value> {
+    let mut stream = TcpStream::connect(node.http()).ok()?;
+    // HTTP/1.0 has no chunked encoding.
+    write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", node.http()).ok()?;
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).ok()?;
+    let body = response.get(memchr::memmem::find(&response, b"\r\n\r\n")? + 4..)?;
+    let file = node.dir().join("download");
+    fs::write(&file, body).expect("the test's directory is writable");
+    let sum = Command::new("sha256sum").arg(file).output().expect("sha256sum runs").stdout;
+    Some(json!({ "bytes": body.len(), "sha256": String::from_utf8_lossy(&sum).split(' ').next() }))
 }
 
 /// A line of a node file with this test's addresses. Those of the links stand in the log, and stay.
@@ -133,27 +237,63 @@ fn compare(path: &str, then: &Value, now: Option<&Value>, lost: &mut Vec<String>
     }
 }
 
-#[test]
-fn t50_data_of_the_first_release_opens_whole() {
+fn assert_data_opens(release: &str) {
     for (name, nodes) in [("single", 1), ("cluster", 3)] {
-        Sample::open(name, nodes).assert_whole();
+        Sample::open(release, name, nodes).assert_whole();
     }
-    let killed = Sample::open("killed", 1);
+    let killed = Sample::open(release, "killed", 1);
     killed.assert_whole();
-    // The call that was up goes on or has its record; the one that rang has its record.
-    for call in killed.expected["calls"].as_array().into_iter().flatten() {
-        wait::until("the call is live or recorded", PATIENCE, || {
-            let node = &killed.nodes[0];
-            let all = [node.calls().unwrap_or_default(), node.get("cdrs", &[])].concat();
-            all.iter().any(|it| it["id"] == call["id"])
+    let node = &killed.nodes[0];
+    for call in killed.expected["calls"].as_array().expect("calls were up at the kill") {
+        wait::until(&format!("call {} is live or has a CDR", call["id"]), PATIENCE, || {
+            let known = [node.calls().unwrap_or_default(), list(node, &["get", "cdrs"])].concat();
+            known.iter().any(|known| known["id"] == call["id"])
         });
     }
 }
 
+fn assert_backup_is_restored(release: &str) {
+    let mut sample = Sample::open(release, "backup", 1);
+    let node = &sample.nodes[0];
+    wait::until("the new cluster has raised its version", PATIENCE, || {
+        get_json(node, "/v1/status")["apply_version"] == APPLY_VERSION
+    });
+    let restored = node.banyan(["restore", "sample.backup"]);
+    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+    // The counters of spending caps start again after a restore.
+    if let Some(Value::Object(balance)) = sample.expected.pointer_mut("/others/balances/shop") {
+        balance.remove("spent_last_hour");
+        balance.remove("spent_last_day");
+    }
+    sample.assert_whole();
+}
+
+#[test]
+fn t50_data_of_the_first_release_opens_whole() {
+    assert_data_opens("first");
+}
+
 #[test]
 fn t50_a_backup_of_the_first_release_is_restored_whole() {
-    let sample = Sample::open("backup", 1);
-    let restored = sample.nodes[0].banyan(["restore", "sample.backup"]);
-    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
-    sample.assert_whole();
+    assert_backup_is_restored("first");
+}
+
+#[test]
+fn t50_data_of_the_second_release_opens_whole() {
+    assert_data_opens("second");
+}
+
+#[test]
+fn t50_a_backup_of_the_second_release_is_restored_whole() {
+    assert_backup_is_restored("second");
+}
+
+#[test]
+fn t50_data_of_the_third_release_opens_whole() {
+    assert_data_opens("third");
+}
+
+#[test]
+fn t50_a_backup_of_the_third_release_is_restored_whole() {
+    assert_backup_is_restored("third");
 }
