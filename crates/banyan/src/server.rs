@@ -11,12 +11,13 @@ use cluster::FloatingHome;
 use cluster::link::{ClusterKey, Identity, LinkConfig, Quic};
 use config::NodeFile;
 use config::node::{LogFormat, OnQuorumLoss, UnknownSources};
+use config::overload::OverloadSection;
 use node::disk::FileDisk;
 use node::relay::{SocketRelay, Sound};
 use node::world::archive::{self, Limits};
 use node::world::records::Keeper as Records;
 use node::world::{CallThread, SystemEntropy, SystemNetwork, SystemResolve, Web, World, raise_open_files};
-use node::{ClusterConfig, Node, NodeConfig, NodeHandle, SystemClock};
+use node::{ClusterConfig, Node, NodeConfig, NodeHandle, OverloadLimits, SystemClock};
 use sinks::Deliveries;
 use sinks::otlp::{Collector, Traces};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -337,6 +338,7 @@ fn settings(file: &NodeFile, certificates: Option<&Certificates>) -> NodeConfig 
     config.media_advertise = file.media.advertise;
     config.media_ports = file.media.ports.first..=file.media.ports.last;
     config.media_rest = MEDIA_REST;
+    config.overload = overload_limits(&file.overload);
     config.even_threads = file.node.threads > 0;
     config.trace_bytes = usize::try_from(file.trace.bytes).unwrap_or(usize::MAX);
     config.trace_file = file.trace.file.clone();
@@ -345,6 +347,17 @@ fn settings(file: &NodeFile, certificates: Option<&Certificates>) -> NodeConfig 
     config.floating = file.homes.iter().map(floating).collect();
     config.tls = certificates.map(Certificates::tls);
     config
+}
+
+fn overload_limits(section: &OverloadSection) -> OverloadLimits {
+    OverloadLimits {
+        queue_delay: section.queue_delay,
+        scheduling_delay: section.scheduling_delay,
+        commit_delay: section.commit_delay,
+        pending_commands: section.pending_commands as usize,
+        calls: section.calls as usize,
+        unanswered_calls: section.unanswered_calls as usize,
+    }
 }
 
 fn floating(home: &config::node::Home) -> FloatingHome {
@@ -569,6 +582,11 @@ pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfi
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_node_file_and_the_node_have_the_same_overload_defaults() {
+        assert_eq!(overload_limits(&OverloadSection::default()), OverloadLimits::default());
+    }
 
     #[test]
     fn records_are_kept_as_long_as_the_file_says() {

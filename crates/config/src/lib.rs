@@ -27,6 +27,7 @@ pub mod node;
 mod numbers;
 mod out;
 mod outbound;
+pub mod overload;
 mod portability;
 pub mod postgres;
 mod prefixes;

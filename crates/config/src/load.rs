@@ -145,12 +145,13 @@ fn load_entry(entry: Entry, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>, 
     let Some(kind) = Kind::from_word(&entry.key) else {
         let mut known: Vec<&str> = Kind::ALL.iter().map(|kind| kind.word()).collect();
         known.push("node");
-        let complaint =
-            if ["sip", "media", "cluster", "home", "records", "http", "log"].contains(&entry.key.as_str()) {
-                Complaint::new(format!("`{}` belongs into a node file", entry.key), "which has [node]")
-            } else {
-                nearest::unknown_key(&entry.key, "", &known)
-            };
+        let complaint = if ["sip", "media", "cluster", "home", "overload", "records", "http", "log"]
+            .contains(&entry.key.as_str())
+        {
+            Complaint::new(format!("`{}` belongs into a node file", entry.key), "which has [node]")
+        } else {
+            nearest::unknown_key(&entry.key, "", &known)
+        };
         sink.error(&entry.key_span, complaint);
         return;
     };

@@ -10,6 +10,7 @@ use trunk::settings::PortRange;
 use trunk::{Host, Name, Transport, Word};
 
 use crate::interface::{Advertised, Interface};
+use crate::overload::OverloadSection;
 use crate::rules;
 use crate::visit::Visit;
 
@@ -28,6 +29,8 @@ pub struct NodeFile {
     pub homes: Vec<Home>,
     /// `[[interface]]`: further networks, of the node and of its homes.
     pub interfaces: Vec<Interface>,
+    /// `[overload]`.
+    pub overload: OverloadSection,
     /// `[records]`.
     pub records: RecordsSection,
     /// `[recording]`.
@@ -397,6 +400,7 @@ impl NodeFile {
             cluster: None,
             homes: Vec::new(),
             interfaces: Vec::new(),
+            overload: OverloadSection::default(),
             records: RecordsSection::default(),
             recording: None,
             http: HttpSection {
@@ -468,6 +472,7 @@ impl NodeFile {
         v.maybe_table("cluster", &mut self.cluster, ClusterSection::new, ClusterSection::visit);
         v.tables("home", &mut self.homes, Home::new, Home::visit);
         v.tables("interface", &mut self.interfaces, Interface::new, Interface::visit);
+        v.table("overload", |v| self.overload.visit(v));
         v.table("records", |v| {
             v.number("keep_days", &mut self.records.keep_days, 0..=36_500);
             v.number("max_gib", &mut self.records.max_gib, 0..=1_000_000);

@@ -40,6 +40,7 @@ pub use observe::metrics::{Drop, Metrics};
 pub use observe::refused_sources::Refusal;
 pub use site::config::{ClusterConfig, NodeConfig};
 pub use site::networks::{HomeConfig, HomeNetwork, InterfaceConfig, Published};
+pub use site::overload_limits::OverloadLimits;
 pub use site::start_error::StartError;
 pub use status::hooks::HookReport;
 pub use status::report::{Report, Reports};

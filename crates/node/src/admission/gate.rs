@@ -4,32 +4,12 @@
 //! work arrives faster than it is done, whatever the cause. The other is the delay of a task that is woken at a known
 //! time, which equals the delay of all other tasks.
 
-use std::time::Duration;
-
 use cluster::Backlog;
 use machine::Instant;
 
 use crate::observe::full::Full;
 use crate::runtime::mailbox::Lag;
-
-/// The thresholds of the gate.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct GateLimits {
-    /// The longest time for which the receive queue may stay non-empty.
-    pub(crate) busy: Duration,
-    /// From this length on, the queue to another thread is judged like the receive queue.
-    pub(crate) lag_min: usize,
-    /// The maximum scheduling delay.
-    pub(crate) late: Duration,
-    /// Commands that wait for their commit.
-    pub(crate) backlog_max: usize,
-    /// The maximum age of the oldest of them.
-    pub(crate) commit_max: Duration,
-    /// Live calls.
-    pub(crate) calls_max: usize,
-    /// Unanswered calls: 500 a second that ring for 20 s.
-    pub(crate) in_setup_max: usize,
-}
+use crate::site::overload_limits::OverloadLimits;
 
 /// The current load of the node.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,29 +24,20 @@ pub(crate) struct Load {
     pub(crate) lag: Lag,
 }
 
-impl Default for GateLimits {
-    fn default() -> GateLimits {
-        GateLimits {
-            busy: Duration::from_millis(100),
-            lag_min: 1_024,
-            late: Duration::from_millis(500),
-            backlog_max: 8_192,
-            commit_max: Duration::from_secs(3),
-            calls_max: 200_000,
-            in_setup_max: 10_000,
-        }
-    }
-}
-
 /// Decides whether one more call may begin.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
-    limits: GateLimits,
+    limits: OverloadLimits,
     busy_since: Option<Instant>,
     is_late: bool,
 }
 
 impl Gate {
+    /// Creates an open gate.
+    pub(crate) fn new(limits: OverloadLimits) -> Gate {
+        Gate { limits, ..Gate::default() }
+    }
+
     /// A batch was received; `full` if more may be waiting.
     pub(crate) fn batch(&mut self, now: Instant, full: bool) {
         match (full, self.busy_since) {
@@ -78,23 +49,25 @@ impl Gate {
 
     /// A task that was to run at `due` runs now.
     pub(crate) fn tick(&mut self, now: Instant, due: Instant) {
-        self.is_late = now.since(due) > self.limits.late;
+        self.is_late = now.since(due) > self.limits.scheduling_delay;
     }
 
     /// The reason to shed a new call now, if any.
     pub(crate) fn full(&self, now: Instant, load: Load) -> Option<Full> {
         let Load { backlog, calls, in_setup, lag } = load;
         // A thread that was only descheduled briefly has a short queue, and does not count.
-        let lags = lag.items >= self.limits.lag_min && lag.oldest > self.limits.busy;
-        if calls >= self.limits.calls_max {
+        let lags = lag.items >= LAG_ITEMS_MIN && lag.oldest > self.limits.queue_delay;
+        if calls >= self.limits.calls {
             Some(Full::Calls)
-        } else if in_setup >= self.limits.in_setup_max {
+        } else if in_setup >= self.limits.unanswered_calls {
             Some(Full::Setup)
-        } else if backlog.commands >= self.limits.backlog_max || backlog.oldest > self.limits.commit_max {
+        } else if backlog.commands >= self.limits.pending_commands
+            || backlog.oldest > self.limits.commit_delay
+        {
             Some(Full::Backlog)
-        } else if lags || self.busy_since.is_some_and(|since| now.since(since) > self.limits.busy) {
+        } else if lags || self.busy_since.is_some_and(|since| now.since(since) > self.limits.queue_delay) {
             Some(Full::Busy)
-        } else if self.is_late || lag.oldest > self.limits.late {
+        } else if self.is_late || lag.oldest > self.limits.scheduling_delay {
             Some(Full::Late)
         } else {
             None
@@ -102,9 +75,42 @@ impl Gate {
     }
 }
 
+/// From this length on, the queue to another thread is judged like the receive queue.
+const LAG_ITEMS_MIN: usize = 1_024;
+
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+
+    #[test]
+    fn configured_thresholds_replace_the_defaults() {
+        let mut gate = Gate::new(OverloadLimits {
+            queue_delay: Duration::from_secs(1),
+            scheduling_delay: Duration::from_secs(2),
+            commit_delay: Duration::from_secs(10),
+            pending_commands: 5,
+            ..OverloadLimits::default()
+        });
+        let backlog = |commands, seconds| Load {
+            backlog: Backlog { commands, oldest: Duration::from_secs(seconds) },
+            ..NONE
+        };
+        assert_eq!(gate.full(at(0), backlog(4, 10)), None);
+        assert_eq!(gate.full(at(0), backlog(5, 0)), Some(Full::Backlog));
+        assert_eq!(gate.full(at(0), backlog(1, 11)), Some(Full::Backlog));
+
+        gate.batch(at(0), true);
+        assert_eq!(gate.full(at(1_000), NONE), None);
+        assert_eq!(gate.full(at(1_001), NONE), Some(Full::Busy));
+        gate.batch(at(1_001), false);
+
+        gate.tick(at(2_000), at(0));
+        assert_eq!(gate.full(at(2_000), NONE), None);
+        gate.tick(at(4_001), at(2_000));
+        assert_eq!(gate.full(at(4_001), NONE), Some(Full::Late));
+    }
 
     #[test]
     fn a_thread_that_is_far_behind_closes_the_gate_and_one_that_paused_does_not() {

@@ -38,7 +38,8 @@ impl Overload {
         transport: Arc<TransportLayer>,
         responder: Arc<Responder>,
     ) -> Overload {
-        Overload { site, calls, transport, responder, gate: Mutex::default(), refused: Mutex::default() }
+        let gate = Mutex::new(Gate::new(site.config.overload));
+        Overload { site, calls, transport, responder, gate, refused: Mutex::default() }
     }
 
     /// A batch was received; `full` if more may be waiting.

@@ -15,6 +15,7 @@ use trunk::{Name, Transport};
 
 use crate::relay::Sound;
 use crate::site::networks::{HomeNetwork, InterfaceConfig};
+use crate::site::overload_limits::OverloadLimits;
 
 /// The configuration of a node, as parsed from the node file.
 #[derive(Clone, Debug)]
@@ -62,6 +63,8 @@ pub struct NodeConfig {
     pub times: Times,
     /// The pacing of commits.
     pub pace: Pace,
+    /// The thresholds above which new calls are rejected.
+    pub overload: OverloadLimits,
     /// Limits on the connections of unknown sources.
     pub streams: StreamLimits,
     /// Its certificate; `None` disables TLS.
@@ -136,6 +139,7 @@ impl NodeConfig {
             passivate_after: Duration::from_millis(300),
             times: Times::default(),
             pace: Pace::default(),
+            overload: OverloadLimits::default(),
             streams: StreamLimits::default(),
             tls: None,
             authorities: None,
