@@ -163,6 +163,18 @@ impl Agent {
         self.give_all(now, || Input::HangUp);
     }
 
+    /// Makes every caller hang up or cancel now. Callees wait for their BYE or CANCEL.
+    pub(crate) fn hang_up_callers(&mut self, now: Instant) {
+        for number in (0..).take(self.callers.len()) {
+            self.give(now, CallRef::caller(number), Input::HangUp);
+        }
+    }
+
+    /// Makes every ringing callee send its planned final response now.
+    pub(crate) fn finish_ringing(&mut self, now: Instant) {
+        self.give_all(now, || Input::FinishRinging);
+    }
+
     /// Ends every call at once, as timed out.
     pub fn abandon(&mut self, now: Instant) {
         self.give_all(now, || Input::Abandon);

@@ -497,6 +497,7 @@ impl Machine for Callee {
             Input::Received { message, flow } => self.on_message(now, &message, flow),
             Input::Probe if self.state == State::Up => self.session.probe(now),
             Input::Probe => {}
+            Input::FinishRinging => self.on_timer(now, Timer::Answer),
             Input::HangUp => self.on_timer(now, Timer::HangUp),
             Input::Abandon => self.end(now, Outcome::TimedOut("end of the call before the run's")),
         }

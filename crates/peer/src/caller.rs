@@ -35,6 +35,8 @@ pub enum Input {
     },
     /// Repeat the current offer in a re-INVITE, if the call is established.
     Probe,
+    /// A ringing callee sends its planned final response now.
+    FinishRinging,
     /// Hang up, or give up, now.
     HangUp,
     /// The run is over: end at once, regardless of the plan.
@@ -569,7 +571,7 @@ impl Machine for Caller {
             Input::Start => self.start(now),
             Input::Received { message, flow } => self.on_message(now, &message, flow),
             Input::Probe if self.state == State::Up => self.session.probe(now),
-            Input::Probe => {}
+            Input::Probe | Input::FinishRinging => {}
             Input::HangUp => self.hang_up_now(now),
             Input::Abandon => self.end(now, Outcome::TimedOut("end of the call before the run's")),
         }

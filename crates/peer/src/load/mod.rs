@@ -14,9 +14,11 @@ mod args;
 mod report;
 mod tally;
 
+use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use env::{Clock as _, Network};
@@ -29,7 +31,7 @@ pub use report::{PostDialDelay, Report, RtpReport};
 use crate::agent::{Agent, MediaPorts, NoMedia};
 use crate::caller::Destination;
 use crate::endpoint::{Endpoint, World, drive};
-use crate::local::{Flow, Local, Output, Transport};
+use crate::local::{CallRef, Flow, Local, Output, Transport};
 use crate::shell::{Registration, Rtp, SystemClock, cpu_seconds, world};
 use tally::Tally;
 
@@ -54,7 +56,7 @@ pub enum LoadError {
     Socket(#[from] io::Error),
 }
 
-/// The live counters of a run, and a flag to stop it.
+/// The live counters of a run, and the means to control it.
 #[derive(Debug, Default)]
 pub struct Progress {
     /// INVITEs sent.
@@ -67,6 +69,33 @@ pub struct Progress {
     pub failed: AtomicU64,
     /// Set this, and no further call is placed; the run ends when the placed ones have.
     pub stop: AtomicBool,
+    /// Whether the run has bound its SIP sockets.
+    pub is_listening: AtomicBool,
+    commands: Mutex<Vec<Command>>,
+}
+
+impl Progress {
+    /// Queues a command. The run executes it once it has placed all its calls.
+    pub fn send(&self, command: Command) {
+        self.commands.lock().unwrap_or_else(PoisonError::into_inner).push(command);
+    }
+
+    fn take_commands(&self) -> Vec<Command> {
+        std::mem::take(&mut self.commands.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// A command to a run whose calls are in progress.
+#[derive(Debug)]
+pub enum Command {
+    /// Every caller sends BYE or CANCEL now.
+    HangUp,
+    /// Every ringing callee sends its planned final response now.
+    FinishRinging,
+    /// The run ends when its current calls have, without awaiting further ones.
+    StopAwaiting,
+    /// Replies with the number of RTP packets that each end has received.
+    CountPackets(Sender<BTreeMap<CallRef, u64>>),
 }
 
 /// Runs the load and blocks until every call is over.
@@ -134,6 +163,7 @@ pub fn run_over(
             let agent = Agent::new(local, args.mix.clone(), rng, ports);
             endpoints.push(Endpoint::open(&world, args.transport, address, agent)?);
         }
+        progress.is_listening.store(true, Ordering::Relaxed);
         let tally = Tally::new(progress.clone(), media);
         schedule(args, &world, &mut endpoints, tally, progress).await
     })?;
@@ -178,7 +208,28 @@ async fn schedule(
         progress.placed.store(placed, Ordering::Relaxed);
     }
     let deadline = world.clock.now() + args.mix.hold + args.mix.ring + args.mix.answer + args.patience;
-    while world.clock.now() < deadline && !tally.is_settled(placed, args.awaits) {
+    let mut awaits = args.awaits;
+    while world.clock.now() < deadline && !tally.is_settled(placed, awaits) {
+        let now = world.clock.now();
+        for command in progress.take_commands() {
+            match command {
+                Command::HangUp => {
+                    for endpoint in &mut *endpoints {
+                        endpoint.agent().hang_up_callers(now);
+                    }
+                }
+                Command::FinishRinging => {
+                    for endpoint in &mut *endpoints {
+                        endpoint.agent().finish_ringing(now);
+                    }
+                }
+                Command::StopAwaiting => awaits = 0,
+                Command::CountPackets(reply) => {
+                    // The sender of the command may have stopped waiting.
+                    let _ = reply.send(tally.packets_received());
+                }
+            }
+        }
         step(world, endpoints, &mut tally).await?;
     }
     let now = world.clock.now();

@@ -57,6 +57,11 @@ impl Tally {
         self.ended >= placed && self.received_ended >= self.report.received.max(awaited)
     }
 
+    /// The number of RTP packets that each end has received so far.
+    pub(super) fn packets_received(&self) -> BTreeMap<CallRef, u64> {
+        self.media.iter().flat_map(RtpHandle::reports).map(|(call, report)| (call, report.received)).collect()
+    }
+
     /// The report.
     pub(super) fn finish(mut self, placed: u64, wall: Duration) -> Report {
         self.report.placed = placed;

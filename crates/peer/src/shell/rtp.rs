@@ -36,6 +36,7 @@ enum Command {
     Open(CallRef, UdpSocket),
     Start(CallRef, SocketAddr, u8),
     Stop { call: CallRef, ended: bool },
+    Report(Sender<BTreeMap<CallRef, StreamReport>>),
     Finish,
 }
 
@@ -92,6 +93,13 @@ impl RtpHandle {
         let _ = self.commands.send(Command::Stop { call, ended });
     }
 
+    /// The RTP counters of every end so far.
+    pub(crate) fn reports(&self) -> BTreeMap<CallRef, StreamReport> {
+        let (reply, reports) = std::sync::mpsc::channel();
+        let _ = self.commands.send(Command::Report(reply));
+        reports.recv().unwrap_or_default()
+    }
+
     /// Stops the thread and returns the RTP counters of every end.
     pub fn finish(self) -> BTreeMap<CallRef, StreamReport> {
         let _ = self.commands.send(Command::Finish);
@@ -138,10 +146,13 @@ impl Carrier {
                 }
             }
         }
-        let ends = self.ends;
+        self.reports()
+    }
+
+    fn reports(&self) -> BTreeMap<CallRef, StreamReport> {
         self.index
-            .into_iter()
-            .filter_map(|(call, index)| Some((call, ends.get(index)?.stream.report())))
+            .iter()
+            .filter_map(|(call, index)| Some((*call, self.ends.get(*index)?.stream.report())))
             .collect()
     }
 
@@ -174,6 +185,9 @@ impl Carrier {
                             self.due.push(std::cmp::Reverse((now + LINGER, index)));
                         }
                     }
+                }
+                Command::Report(reply) => {
+                    let _ = reply.send(self.reports());
                 }
                 Command::Finish => return false,
             }
