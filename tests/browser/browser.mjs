@@ -2,14 +2,13 @@
 
 import { execFileSync } from "node:child_process";
 import { createRequire } from "node:module";
-import { getPriority, setPriority } from "node:os";
 import { fileURLToPath } from "node:url";
+
+import { DEADLINE_MS } from "./cluster.mjs";
 
 export const modules = createRequire(import.meta.url);
 
-/** From here on this process and its children yield to nodes: Chromium has many busy threads. */
 export function launch() {
-  setPriority(Math.max(getPriority(), 5));
   const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
   return modules("playwright-core").chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
 }
@@ -22,7 +21,7 @@ export class Window {
   static async open(browser, url) {
     const window = new Window();
     window.context = await browser.newContext({ viewport: { width: 1440, height: 900 }, locale: "en-GB", timezoneId: "Europe/Amsterdam" });
-    window.context.setDefaultTimeout(90_000);
+    window.context.setDefaultTimeout(DEADLINE_MS);
     // The files of the checkout replace those of the binary, so that a change needs no build.
     if (process.env.BANYAN_WEB) {
       const file = (route) => fileURLToPath(new URL(`../../crates/api/web${new URL(route.request().url()).pathname}`, import.meta.url));

@@ -8,10 +8,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
 export const { BANYAN_BIN: BINARY, BANYAN_NET: NET } = process.env;
+export const DEADLINE_MS = Number(process.env.BANYAN_DEADLINE_MS ?? 120_000);
 export const TOKEN = "token-of-the-node-file";
 
-export async function until(what, holds, patienceMs = 60_000) {
-  for (const end = Date.now() + patienceMs; !(await holds().catch(() => false)); await sleep(100)) {
+export async function until(what, holds) {
+  for (const end = Date.now() + DEADLINE_MS; !(await holds().catch(() => false)); await sleep(100)) {
     if (Date.now() > end) throw new Error(`waited in vain until ${what}`);
   }
 }
@@ -71,5 +72,6 @@ home = [{ name = "line-1", address = "${NET}.101/32", sip = ["udp:5060"], media_
 listen = "${NET}.${id}:7000"
 peers = ${JSON.stringify(ids.map((it) => `${it}@${NET}.${it}:7000`))}
 secret_file = "cluster.key"
-detect = "1500ms"
+detect = "${process.env.BANYAN_DETECT_MS}ms"
+${process.env.BANYAN_OVERLOAD}
 `;

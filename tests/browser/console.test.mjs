@@ -162,7 +162,7 @@ step("a customer finds nothing of other tenants, carriers or cost", async () => 
 });
 
 step("every view of the provider is accessible, and a call is ended from its list", async () => {
-  const running = call("--hold", "300").catch(() => {});
+  const running = call("--hold", "3600").catch(() => {});
   await staff.menu("Live calls");
   await staff.sees("1 in progress");
   const details = ["tenants/bakery", "trunks/bakery", "gateways/secret-carrier", "tariffs/secret-deck", `calls/${callId}`, "statements/bakery"];
@@ -234,5 +234,8 @@ step("every open view shows a node's death, and sessions and history outlive it"
   await staff.sees("The change may not have been made");
   assert.equal(await (await staff.field("Concurrent calls")).inputValue(), "14");
   await pages[1].getByRole("link", { name: "Overview" }).click();
-  await pages[1].locator(".chart", { hasText: "Revenue" }).getByText(/^0\.(10|15|20)\sEUR$/).waitFor();
+  // The second call costs 0.05 for each minute that the steps during it have taken.
+  const revenue = (await cluster.banyan("get", "cdrs")).reduce((sum, record) => sum + Number(record.amount ?? 0), 0);
+  assert.ok(revenue >= 0.1, String(revenue));
+  await pages[1].locator(".chart", { hasText: "Revenue" }).getByText(`${revenue.toFixed(2)} EUR`, { exact: true }).waitFor();
 });

@@ -21,7 +21,7 @@ async function fill(cluster) {
   const load = ["load", "--target", cluster.home, "--listen", `${NET}.201:5080`, "--callee", `${NET}.202:5080`, "--to", "+4930123456", "--rate", "500"];
   await cluster.banyan(load, "--calls", "5000", "--hold", "0.1");
   const calls = spawn(BINARY, [...load, "--calls", "10000", "--hold", "900"], { stdio: "ignore" });
-  await until("all calls are up", async () => (await cluster.banyan("node", "status")).calls === 10_000, 120_000);
+  await until("all calls are up", async () => (await cluster.banyan("node", "status")).calls === 10_000);
   return calls;
 }
 

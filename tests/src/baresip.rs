@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use crate::process::Process;
 use crate::sipp::Transport;
@@ -16,6 +15,8 @@ pub struct Telephone {
     port: u16,
     transport: Transport,
     dir: PathBuf,
+    /// The tone that it plays.
+    hertz: f64,
     process: Option<Process>,
 }
 
@@ -31,7 +32,8 @@ impl Telephone {
         let heard = dir.join("heard");
         fs::create_dir_all(&heard).expect("the telephone's directory");
         let played = dir.join("played.wav");
-        tone::write(&played, hertz, 60).expect("the telephone's tone");
+        // baresip hangs up at the end of its file.
+        tone::write(&played, hertz, wait::DEADLINE.as_secs() as u32).expect("the telephone's tone");
         let parameter = transport_parameter(transport);
         let account = format!(
             "<sip:{user}@127.0.0.1:{port}{parameter}>;regint=0;answermode=auto;audio_codecs=PCMA,PCMU\n"
@@ -50,7 +52,7 @@ impl Telephone {
         for (name, text) in [("config", config), ("accounts", account), ("contacts", String::new())] {
             fs::write(dir.join(name), text).expect("the telephone's configuration");
         }
-        Self { user: user.to_owned(), port, transport, dir, process: None }
+        Self { user: user.to_owned(), port, transport, dir, hertz, process: None }
     }
 
     /// Replaces G.711 with the one codec of a baresip module: `opus` or `g722`.
@@ -134,35 +136,54 @@ impl Telephone {
     pub fn start(&mut self) {
         self.run(&[]);
         let user = self.user.clone();
-        wait::until(&format!("telephone {user} is ready"), PATIENCE, || {
-            self.output().contains("baresip is ready")
-        });
+        wait::until(&format!("telephone {user} is ready"), || self.output().contains("baresip is ready"));
     }
 
-    /// Calls `number` at the node that listens at `target`, and hangs up after `seconds`.
+    /// Calls `number` at the node that listens at `target`, and stays in the call until [`Telephone::stop`].
     ///
     /// # Panics
     /// When baresip is not installed.
-    pub fn call(&mut self, number: &str, target: &str, seconds: u32) {
+    pub fn call(&mut self, number: &str, target: &str) {
         let uri = format!("/dial sip:{number}@{target}{}", transport_parameter(self.transport));
-        // The duration counts from the start of the program; setting the call up takes milliseconds.
-        self.run(&["-t", &seconds.to_string(), "-e", &uri]);
+        self.run(&["-e", &uri]);
     }
 
-    /// Waits for the end of a telephone that calls.
+    /// Waits until it has received a tone for this many tenths of a second in all.
     ///
     /// # Panics
-    /// With its last words when it does not end.
-    pub fn finish(&mut self, patience: Duration) {
-        let ended = self.process.as_mut().and_then(|process| process.wait(patience));
-        assert!(ended.is_some(), "telephone {} did not end:\n{}", self.user, self.words());
+    /// With its output, at the deadline.
+    #[track_caller]
+    pub fn await_tone(&self, hertz: f64, tenths: usize) {
+        let received = wait::for_some(|| (self.tenths_heard(hertz) >= tenths).then_some(()));
+        assert!(
+            received.is_some(),
+            "{} has not received {tenths} tenths of {hertz} Hz:\n{}",
+            self.user,
+            self.words()
+        );
     }
 
-    /// Ends it.
+    /// Waits until it and `other` have each received a further three seconds of the other's tone, and hangs up.
+    #[track_caller]
+    pub fn talk_and_hang_up(&mut self, other: &Telephone) {
+        let own_before = self.tenths_heard(other.hertz);
+        let other_before = other.tenths_heard(self.hertz);
+        self.await_tone(other.hertz, own_before + 30);
+        other.await_tone(self.hertz, other_before + 30);
+        self.stop();
+    }
+
+    /// Waits until the other side has ended or refused its call.
+    #[track_caller]
+    pub fn await_hangup(&self) {
+        wait::until("the call has ended", || self.output().contains("session closed"));
+    }
+
+    /// Hangs up, and ends the program.
     pub fn stop(&mut self) {
         if let Some(process) = self.process.as_mut() {
             process.signal(rustix::process::Signal::TERM);
-            if process.wait(PATIENCE).is_none() {
+            if process.wait().is_none() {
                 process.kill();
             }
         }
@@ -214,6 +235,5 @@ fn transport_parameter(transport: Transport) -> &'static str {
     }
 }
 
-const PATIENCE: Duration = Duration::from_secs(10);
 /// Debian's directory of baresip modules.
 const MODULES: &str = "/usr/lib/baresip/modules";

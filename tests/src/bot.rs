@@ -4,7 +4,6 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::{self, Message, WebSocket};
@@ -86,8 +85,8 @@ impl StreamServer {
     /// # Panics
     /// When none comes.
     pub fn connection(&self) -> TcpStream {
-        let (stream, _) = wait::for_some(PATIENCE, || self.0.accept().ok()).expect("a node connects");
-        stream.set_read_timeout(Some(PATIENCE)).expect("it is open");
+        let (stream, _) = wait::for_some(|| self.0.accept().ok()).expect("a node connects");
+        stream.set_read_timeout(Some(wait::DEADLINE)).expect("it is open");
         stream
     }
 
@@ -128,5 +127,3 @@ impl Stream {
         found.unwrap_or_default()
     }
 }
-
-const PATIENCE: Duration = Duration::from_secs(20);

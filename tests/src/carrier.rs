@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
-use std::time::Duration;
 
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -59,7 +58,7 @@ impl Carrier {
         command.current_dir(self.dir.path());
         let process = Process::start(&mut command, &self.dir.path().join("log"));
         self.process = Some(process.expect("kamailio starts; install it with `apt-get install kamailio`"));
-        wait::until("the carrier has its port", Duration::from_secs(15), || wait::is_bound(self.at));
+        wait::until("the carrier has its port", || wait::is_bound(self.at));
     }
 
     /// Stops it. It forgets who was registered.
@@ -67,7 +66,7 @@ impl Carrier {
         if let Some(mut process) = self.process.take() {
             // The parent ends its children on SIGTERM; killed, it would leave them.
             process.signal(Signal::TERM);
-            if process.wait(Duration::from_secs(10)).is_none() {
+            if process.wait().is_none() {
                 process.kill();
             }
         }

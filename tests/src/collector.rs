@@ -1,7 +1,5 @@
 //! A collector of OpenTelemetry, which reads what it gets by the published schema.
 
-use std::time::Duration;
-
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -57,7 +55,7 @@ impl Collector {
     /// When they do not arrive, or violate the schema.
     pub fn spans(&self, calls: usize) -> Vec<Value> {
         let mut spans: Vec<Value> = Vec::new();
-        let enough = wait::for_some(PATIENCE, || {
+        let enough = wait::for_some(|| {
             let words = self.words();
             assert!(!words.contains("wrong: "), "{words}");
             spans = words.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
@@ -67,5 +65,3 @@ impl Collector {
         spans
     }
 }
-
-const PATIENCE: Duration = Duration::from_secs(20);

@@ -42,13 +42,18 @@ impl Console {
     ///
     /// # Panics
     /// On timeout, with the whole output.
+    #[track_caller]
     pub fn expect_output(&mut self, what: &str) {
-        assert!(self.has_output_within(PATIENCE, what), "waited in vain for {what:?}:\n{}", self.words());
+        assert!(
+            self.has_output_within(wait::DEADLINE, what),
+            "waited in vain for {what:?}:\n{}",
+            self.words()
+        );
     }
 
     /// The same; gives whether it came in time.
-    pub fn has_output_within(&mut self, patience: Duration, what: &str) -> bool {
-        let found = wait::for_some(patience, || {
+    pub fn has_output_within(&mut self, limit: Duration, what: &str) -> bool {
+        let found = wait::within(limit, || {
             let words = self.words();
             let at = words.get(self.consumed..)?.find(what)?;
             Some(self.consumed + at + what.len())
@@ -71,5 +76,3 @@ impl Drop for Console {
         let _ = self.child.wait();
     }
 }
-
-const PATIENCE: Duration = Duration::from_secs(20);

@@ -1,15 +1,9 @@
-//! Calls at each floating home of a cluster at once, held for a while, without media of ours: so that many fit.
+//! Calls at each floating home of a cluster at once, held until the test ends them, without media of ours: so that many fit.
 
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use peer::load::LoadArgs;
 
-use peer::Mix;
-use peer::load::{LoadArgs, LoadError, Progress, Report, run_with};
-
+use crate::held_calls::HeldCalls;
 use crate::trio::Trio;
-use crate::wait;
 
 /// As many calls at each of the homes 1 to `homes`.
 #[derive(Debug, Clone, Copy)]
@@ -20,18 +14,13 @@ pub struct Crowd {
     pub each: usize,
     /// New calls a second per home.
     pub rate: f64,
-    /// Duration of each call.
-    pub hold: Duration,
 }
-
-/// The load at one home, and its progress.
-type Load = (JoinHandle<Result<Report, LoadError>>, Arc<Progress>);
 
 /// The calls of a crowd, under way.
 #[derive(Debug)]
 pub struct Calls {
     crowd: Crowd,
-    loads: Vec<Load>,
+    loads: Vec<HeldCalls>,
 }
 
 impl Crowd {
@@ -59,7 +48,7 @@ impl Crowd {
     /// Places the calls and waits until each is answered.
     ///
     /// # Panics
-    /// When some are not within a minute.
+    /// When some are not.
     pub fn call(self, trio: &Trio) -> Calls {
         let load = |home| {
             let args = LoadArgs {
@@ -67,18 +56,15 @@ impl Crowd {
                 to: format!("{}555", prefix(home)),
                 calls: self.each as u64,
                 rate: self.rate,
-                mix: Mix { hold: self.hold, ..Mix::default() },
                 ..LoadArgs::new(trio.home(home), trio.peer(CALLERS + home))
             };
-            let progress = Arc::new(Progress::default());
-            let watched = progress.clone();
-            (thread::spawn(move || run_with(&args, &progress)), watched)
+            HeldCalls::start(args)
         };
         let calls = Calls { crowd: self, loads: (1..=self.homes).map(load).collect() };
-        wait::until("every call is answered", Duration::from_secs(60), || {
-            let answered = calls.loads.iter().map(|(_, progress)| progress.answered.load(Ordering::Relaxed));
-            answered.sum::<u64>() == self.size() as u64
-        });
+        for load in &calls.loads {
+            load.await_answered(self.each as u64);
+        }
+        trio.await_replication();
         calls
     }
 
@@ -89,14 +75,14 @@ impl Crowd {
 }
 
 impl Calls {
-    /// Waits for the end of all calls, which each must reach, and for one record of each on every node.
+    /// Hangs up all calls, which must still be up, and waits for one record of each on every node.
     ///
     /// # Panics
     /// When a call or a record is lost.
     pub fn all_complete(self, trio: &Trio) {
         let each = self.crowd.each as u64;
-        for (load, _) in self.loads {
-            let report = load.join().expect("the load ends").expect("the load can be made");
+        for load in self.loads {
+            let report = load.hang_up();
             println!("{report:?}");
             assert_eq!((report.answered, report.completed), (each, each), "{:?}", report.failed);
             assert!(report.failed.is_empty(), "{:?}", report.failed);

@@ -52,7 +52,7 @@ impl Device {
     /// # Panics
     /// When none comes.
     pub fn expect(&self, start: &str) -> String {
-        self.receive(start, PATIENCE).unwrap_or_else(|others| {
+        self.receive(start, wait::DEADLINE).unwrap_or_else(|others| {
             assert!(start.is_empty(), "no {start:?}, only {others:#?}");
             String::new()
         })
@@ -64,7 +64,7 @@ impl Device {
     /// On timeout, the messages received instead.
     pub fn receive(&self, start: &str, within: Duration) -> Result<String, Vec<String>> {
         let (mut others, mut buffer) = (Vec::new(), vec![0; 65_536]);
-        let heard = wait::for_some(within, || {
+        let heard = wait::within(within, || {
             let (length, _) = self.socket.recv_from(&mut buffer).ok()?;
             let text = String::from_utf8_lossy(buffer.get(..length).unwrap_or_default()).into_owned();
             if text.starts_with(start) {
@@ -119,7 +119,6 @@ pub(crate) fn credentials(
 
 /// The domain of every node that the tests start.
 const REALM: &str = "banyan.test";
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A field of a challenge, without quotes.
 fn field<'a>(line: &'a str, name: &str) -> &'a str {

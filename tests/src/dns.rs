@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
-use std::time::Duration;
 
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -44,7 +43,7 @@ impl NameServer {
         let process = Process::start(&mut command, &dir.path().join("log"));
         let process = process.expect("knotd starts; install it with `apt-get install knot`");
         let server = Self { dir, zone, serial: 1, process };
-        wait::until("the name server has its port", Duration::from_secs(10), || wait::is_bound(at));
+        wait::until("the name server has its port", || wait::is_bound(at));
         server.until_loaded();
         server
     }
@@ -87,7 +86,7 @@ impl NameServer {
             let log = String::from_utf8_lossy(&log).into_owned();
             log.lines().any(|line| line.contains(&word) && line.split([' ', ',']).any(|it| it == wanted))
         };
-        wait::until("the name server has its zone", Duration::from_secs(10), is_there);
+        wait::until("the name server has its zone", is_there);
     }
 }
 

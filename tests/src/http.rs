@@ -4,6 +4,8 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
+use crate::wait;
+
 /// An answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
@@ -19,6 +21,14 @@ pub struct Answer {
 /// When the node is unreachable or the response is not HTTP.
 pub fn get(address: SocketAddr, path: &str) -> io::Result<Answer> {
     request(address, "GET", path, "")
+}
+
+/// As [`get`], for a node that may be paused: it gives up after a few seconds.
+///
+/// # Errors
+/// As [`get`], and on timeout.
+pub fn try_get(address: SocketAddr, path: &str) -> io::Result<Answer> {
+    exchange(address, "GET", path, "", "", Duration::from_secs(3))
 }
 
 /// Sends a request and reads the answer to its end.
@@ -40,9 +50,20 @@ pub fn request_with(
     lines: &str,
     body: &str,
 ) -> io::Result<Answer> {
-    let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+    exchange(address, method, path, lines, body, wait::DEADLINE)
+}
+
+fn exchange(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    lines: &str,
+    body: &str,
+    timeout: Duration,
+) -> io::Result<Answer> {
+    let mut stream = TcpStream::connect_timeout(&address, timeout)?;
+    stream.set_read_timeout(Some(timeout))?;
+    stream.set_write_timeout(Some(timeout))?;
     let head = format!(
         "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n{lines}Content-Length: {}\r\n\r\n",
         body.len()
@@ -76,9 +97,6 @@ fn unchunk(mut rest: &[u8]) -> Option<Vec<u8>> {
         rest = rest.get(line + 4 + size..)?;
     }
 }
-
-/// No answer of a loopback API takes this long unless it is wedged.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {

@@ -1,7 +1,6 @@
 //! librdkafka's mock brokers, hosted by an idle `kcat`.
 
 use std::process::Command;
-use std::time::Duration;
 
 use tempfile::TempDir;
 
@@ -29,7 +28,7 @@ impl Brokers {
         command.args(["-C", "-q", "-b", "127.0.0.1:9", "-t", "none", "-X", "test.mock.num.brokers=2"]);
         let process = Process::start(&mut command, &dir.path().join("log"));
         let process = process.expect("install it with `apt-get install kcat`");
-        let address = wait::for_some(PATIENCE, || {
+        let address = wait::for_some(|| {
             let said = process.output();
             let (_, addresses) = said.split_once("replaced with ")?;
             addresses.contains('\n').then(|| addresses.split([',', '\n']).next().map(str::to_owned))?
@@ -58,5 +57,3 @@ impl Brokers {
         text.lines().map(message).collect()
     }
 }
-
-const PATIENCE: Duration = Duration::from_secs(10);

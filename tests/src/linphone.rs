@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::console::Console;
-use crate::tone;
+use crate::{tone, wait};
 
 /// A telephone at 127.0.0.1, over UDP, which answers every call.
 #[derive(Debug)]
@@ -64,6 +64,14 @@ impl Linphone {
     /// Its output so far.
     pub fn words(&self) -> String {
         self.console.words()
+    }
+
+    /// Waits until it has received a tone for this many tenths of a second in all.
+    #[track_caller]
+    pub fn await_tone(&self, hertz: f64, tenths: usize) {
+        wait::until(&format!("{tenths} tenths of {hertz} Hz are received"), || {
+            tone::tenths_heard(&self.heard(), hertz) >= tenths
+        });
     }
 
     /// The audio that it has received.

@@ -5,7 +5,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output};
 use std::sync::Arc;
-use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -14,7 +13,7 @@ use tempfile::TempDir;
 use crate::place::Place;
 use crate::process::{self, Process};
 use crate::record::Record;
-use crate::{http, wait};
+use crate::{http, lane, metrics, replication, wait};
 
 /// A node, its addresses, its directory, and its process while it runs.
 #[derive(Debug)]
@@ -43,7 +42,7 @@ impl Node {
     /// When no directory can be created.
     pub fn member(place: Arc<Place>, id: u8) -> Self {
         let sip_address = place.address(id);
-        Self::at(place, id, sip_address)
+        Self::at(place, id, sip_address, lane::node_dir())
     }
 
     /// A node at 127.0.0.1, for peers that can't send from any other address of the loopback network.
@@ -51,11 +50,20 @@ impl Node {
     /// # Panics
     /// As [`Node::new`].
     pub fn at_localhost() -> Self {
-        Self::at(Arc::new(taken()), 1, Ipv4Addr::LOCALHOST)
+        Self::at(Arc::new(taken()), 1, Ipv4Addr::LOCALHOST, lane::node_dir())
     }
 
-    fn at(place: Arc<Place>, id: u8, sip_address: Ipv4Addr) -> Self {
-        let dir = TempDir::with_prefix("banyan-test-").expect("a temporary directory");
+    /// As [`Node::with_resources`], with its files on a real disk.
+    ///
+    /// # Panics
+    /// As [`Node::with_resources`].
+    pub fn on_disk(toml: impl FnOnce(&Node) -> String) -> Self {
+        let place = Arc::new(taken());
+        let sip_address = place.address(1);
+        Self::at(place, 1, sip_address, lane::disk_dir()).started_with(toml)
+    }
+
+    fn at(place: Arc<Place>, id: u8, sip_address: Ipv4Addr, dir: TempDir) -> Self {
         let node = Self { place, id, dir, media_ports: "20000-29999".to_owned(), sip_address, process: None };
         node.write_node_file(&node.default_node_file());
         node
@@ -66,11 +74,14 @@ impl Node {
     /// # Panics
     /// When it does not become ready or refuses the resources.
     pub fn with_resources(toml: impl FnOnce(&Node) -> String) -> Self {
-        let mut node = Self::new();
-        let resources = toml(&node);
-        node.start();
-        node.apply(&resources);
-        node
+        Self::new().started_with(toml)
+    }
+
+    fn started_with(mut self, toml: impl FnOnce(&Node) -> String) -> Self {
+        let resources = toml(&self);
+        self.start();
+        self.apply(&resources);
+        self
     }
 
     /// The node file that [`Node::new`] writes, to be altered by a test.
@@ -78,10 +89,11 @@ impl Node {
         let (sip, http) = (self.sip(), self.http());
         let (data, ports, address) = (self.data_dir(), &self.media_ports, self.sip_address);
         let kernel = if crate::place::is_kernel_forced() { "kernel = \"on\"\n" } else { "" };
+        let overload = lane::overload_table();
         let (id, name) = (self.id, char::from(b'a' + self.id.saturating_sub(1) % 26));
         format!(
             "[node]\nid = {id}\nname = \"{name}\"\ndata_dir = \"{}\"\n\n\
-             [sip]\nlisten = [\"udp://{sip}\", \"tcp://{sip}\"]\ndomain = \"banyan.test\"\n\n\
+             {overload}[sip]\nlisten = [\"udp://{sip}\", \"tcp://{sip}\"]\ndomain = \"banyan.test\"\n\n\
              [media]\naddress = \"{address}\"\nports = \"{ports}\"\n{kernel}\n\
              [http]\nlisten = \"{http}\"\n",
             data.display()
@@ -139,18 +151,34 @@ impl Node {
         self.process = Some(process.expect("`banyan server` starts; build it with `cargo build -p banyan`"));
     }
 
-    /// Waits until `/readyz` returns 200.
+    /// Waits until `/readyz` returns 200, and the node has caught up with its cluster.
     ///
     /// # Panics
     /// On timeout, with the end of the node's log.
     pub fn wait_ready(&mut self) {
-        let ready = wait::for_some(PATIENCE, || {
+        let ready = wait::for_some(|| {
             if self.process.as_mut().is_none_or(|process| process.ended().is_some()) {
                 return Some(false);
             }
             self.ready().then_some(true)
         });
         assert!(ready == Some(true), "the node is not ready; its log ends:\n{}", self.log_tail());
+        let is_member = fs::read_to_string(self.node_file()).is_ok_and(|file| file.contains("[cluster]"));
+        if is_member {
+            self.await_replication();
+        } else {
+            self.await_version(cluster::APPLY_VERSION);
+        }
+    }
+
+    /// Waits until all reachable nodes of its cluster have applied what any of them has applied now.
+    pub fn await_replication(&self) {
+        replication::await_applied(self.id, |id, path| http::try_get(self.http_of(id), path));
+    }
+
+    /// Waits until its cluster uses at least this apply version.
+    pub fn await_version(&self, version: u32) {
+        replication::await_version(version, |path| http::get(self.http(), path));
     }
 
     /// Whether `/readyz` returns 200.
@@ -165,13 +193,7 @@ impl Node {
     pub fn stop(&mut self) -> ExitStatus {
         let mut process = self.process.take().expect("the node runs");
         process.signal(Signal::TERM);
-        let status = process.wait(PATIENCE);
-        status.unwrap_or_else(|| {
-            process.kill();
-            let tail = process.tail(30);
-            assert!(tail.is_empty(), "the node did not end after SIGTERM; its log ends:\n{tail}");
-            ExitStatus::default()
-        })
+        process.wait().expect("the node ends after SIGTERM")
     }
 
     /// SIGKILL, as a power cut would.
@@ -182,8 +204,13 @@ impl Node {
     }
 
     /// Waits for the process to end by itself.
-    pub fn wait_end(&mut self, patience: Duration) -> Option<ExitStatus> {
-        self.process.as_mut().and_then(|process| process.wait(patience))
+    pub fn wait_end(&mut self) -> Option<ExitStatus> {
+        self.process.as_mut().and_then(Process::wait)
+    }
+
+    /// Its exit status if it has ended by itself.
+    pub fn ended(&mut self) -> Option<ExitStatus> {
+        self.process.as_mut().and_then(Process::ended)
     }
 
     /// The process, while it runs.
@@ -199,11 +226,19 @@ impl Node {
         line.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or_default()
     }
 
-    /// Runs a subcommand of the binary against this node.
+    /// Runs a subcommand of the binary against this node. After a success, all reachable nodes have its changes.
     ///
     /// # Panics
     /// When the binary can't be started.
     pub fn banyan<S: AsRef<std::ffi::OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Output {
+        let output = self.run(arguments);
+        if output.status.success() {
+            self.await_replication();
+        }
+        output
+    }
+
+    fn run<S: AsRef<std::ffi::OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Output {
         Command::new(binary())
             .args(arguments)
             .env("BANYAN_ENDPOINT", format!("http://{}", self.http()))
@@ -231,7 +266,7 @@ impl Node {
     /// When the answer is no JSON array.
     pub fn get(&self, kind: &str, more: &[&str]) -> Vec<Value> {
         let arguments = ["get", kind, "-o", "json"].into_iter().chain(more.iter().copied());
-        let output = self.banyan(arguments.collect::<Vec<_>>());
+        let output = self.run(arguments);
         let words = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.success(), "get {kind}: {words}");
         serde_json::from_slice(&output.stdout).expect("get prints a JSON array")
@@ -249,48 +284,33 @@ impl Node {
         body.get("items")?.as_array().cloned()
     }
 
-    /// Waits until no call is up, then until every one of `at_least` records can be read.
+    /// Waits until no call is up, then until the records of all calls can be read, and there are `at_least` of them.
     ///
     /// # Panics
     /// When calls remain or records are missing.
+    #[track_caller]
     pub fn settle(&self, at_least: usize) -> Vec<Record> {
-        wait::until("no call is up", CALLS_PATIENCE, || self.calls().is_some_and(|calls| calls.is_empty()));
+        wait::until("no call is up", || self.calls().is_some_and(|calls| calls.is_empty()));
+        let overview = http::get(self.http(), "/v1/overview").map(|answer| answer.body).unwrap_or_default();
+        let overview: Value = serde_json::from_str(&overview).unwrap_or_default();
+        let made = overview["calls"]["placed"].as_u64().unwrap_or(0);
         let mut records = Vec::new();
-        let complete = wait::for_some(PATIENCE, || {
+        let complete = wait::for_some(|| {
             records = self.cdrs();
-            (records.len() >= at_least).then_some(())
+            let written = records.iter().map(Record::seq).max().unwrap_or(0);
+            (records.len() >= at_least && written >= made).then_some(())
         });
-        assert!(complete.is_some(), "{} records, expected at least {at_least}", records.len());
+        assert!(
+            complete.is_some(),
+            "{} records, expected at least {at_least}, up to seq {made}",
+            records.len()
+        );
         records
     }
 
     /// The sum of a metric over its labels; `None` when it is not exported.
     pub fn metric(&self, name: &str) -> Option<f64> {
-        let body = http::get(self.http(), "/metrics").ok()?.body;
-        let values = body.lines().filter_map(|line| {
-            let rest = line.strip_prefix(name)?;
-            let rest = rest.starts_with(['{', ' ']).then_some(rest)?;
-            rest.rsplit(' ').next()?.parse::<f64>().ok()
-        });
-        values.fold(None, |sum, value| Some(sum.unwrap_or(0.0) + value))
-    }
-
-    /// An upper bound of its slowest fdatasync, in milliseconds: what a busy disk adds to every commit.
-    pub fn slowest_sync_ms(&self) -> f64 {
-        let body = http::get(self.http(), "/metrics").map(|answer| answer.body).unwrap_or_default();
-        let buckets: Vec<(f64, f64)> = body
-            .lines()
-            .filter_map(|line| {
-                let (labels, count) =
-                    line.strip_prefix("banyan_log_sync_seconds_bucket")?.rsplit_once(' ')?;
-                let bound = labels.split_once("le=\"")?.1.split_once('"')?.0;
-                Some((bound.parse().ok()?, count.parse().ok()?))
-            })
-            .collect();
-        let total = buckets.iter().map(|(_, count)| *count).fold(0.0, f64::max);
-        let bounds = buckets.iter().filter(|(_, count)| *count >= total).map(|(bound, _)| *bound);
-        // Beyond the last bucket: a second.
-        1_000.0 * bounds.fold(f64::INFINITY, f64::min).min(1.0)
+        metrics::sum(&http::get(self.http(), "/metrics").ok()?.body, name)
     }
 
     /// Its number in the cluster.
@@ -310,7 +330,11 @@ impl Node {
 
     /// Its HTTP address: always in its own block, so that two nodes with SIP at 127.0.0.1 do not collide.
     pub fn http(&self) -> SocketAddr {
-        (self.place.address(self.id), 8080).into()
+        self.http_of(self.id)
+    }
+
+    fn http_of(&self, id: u8) -> SocketAddr {
+        (self.place.address(id), 8080).into()
     }
 
     /// The test's directory.
@@ -353,7 +377,10 @@ impl Default for Node {
 impl Drop for Node {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            println!("the node's log ends:\n{}", self.log_tail());
+            println!(
+                "{}",
+                metrics::failure_report(self.id, http::try_get(self.http(), "/metrics"), &self.log())
+            );
         }
     }
 }
@@ -376,10 +403,6 @@ pub fn binary() -> PathBuf {
 pub fn instead(program: &str) -> Vec<String> {
     ["sh", "-c", "shift; exec \"$0\" \"$@\"", program].map(str::to_owned).to_vec()
 }
-
-const PATIENCE: Duration = Duration::from_secs(30);
-/// A call whose far side has vanished ends when its transactions give up: 64·T1 (RFC 3261 §17), and some.
-const CALLS_PATIENCE: Duration = Duration::from_secs(75);
 
 /// A node file with this `node.threads`. The default, 0, is left out, so that older programs read the file too.
 pub fn with_threads(file: &str, threads: u32) -> String {

@@ -4,9 +4,11 @@ use std::net::{SocketAddr, UdpSocket};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use peer::load::LoadArgs;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use crate::held_calls::HeldCalls;
 use crate::trio::{Trio, items};
 use crate::{node, wait};
 
@@ -97,7 +99,7 @@ pub fn answer_to_an_invite(pbx: &UdpSocket, to: SocketAddr) -> String {
     let invite = invite(pbx, to, NUMBER);
     pbx.set_read_timeout(Some(Duration::from_millis(500))).expect("a timeout");
     let mut buffer = [0; 4096];
-    let heard = wait::for_some(PATIENCE, || {
+    let heard = wait::for_some(|| {
         let heard = pbx.recv_from(&mut buffer).ok();
         if heard.is_none() {
             pbx.send_to(invite.as_bytes(), to).expect("loopback takes it");
@@ -106,6 +108,18 @@ pub fn answer_to_an_invite(pbx: &UdpSocket, to: SocketAddr) -> String {
         Some(String::from_utf8_lossy(&buffer[..len]).into_owned())
     });
     heard.unwrap_or_default()
+}
+
+/// Calls of the PBX in [`office`] to itself, all answered. They stay up until the test hangs up.
+#[track_caller]
+pub fn held_office_calls(target: SocketAddr, pbx: SocketAddr, calls: u64) -> HeldCalls {
+    HeldCalls::answered(LoadArgs {
+        calls,
+        rate: 50.0,
+        to: NUMBER.to_owned(),
+        from: NUMBER.to_owned(),
+        ..LoadArgs::new(target, pbx)
+    })
 }
 
 /// A run of `banyan load`: calls of a PBX to itself.
@@ -177,5 +191,3 @@ impl Drop for Load {
 
 /// The number of the office.
 pub const NUMBER: &str = "+31201234567";
-
-const PATIENCE: Duration = Duration::from_secs(30);

@@ -5,7 +5,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+
+use crate::wait;
 
 /// The response for a path: status with extra header lines, and body. `None`: the server never responds.
 pub type Page = Option<(String, String)>;
@@ -59,7 +60,7 @@ impl Drop for Pages {
 }
 
 fn serve(stream: TcpStream, page: &dyn Fn(&str) -> Page, into: &Mutex<Vec<String>>) -> io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(wait::DEADLINE))?;
     let mut reader = BufReader::new(stream);
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
@@ -77,5 +78,3 @@ fn serve(stream: TcpStream, page: &dyn Fn(&str) -> Page, into: &Mutex<Vec<String
     let answer = format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}");
     reader.get_mut().write_all(answer.as_bytes())
 }
-
-const PATIENCE: Duration = Duration::from_secs(10);

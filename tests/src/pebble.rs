@@ -62,7 +62,7 @@ impl Pebble {
         let process = Process::start(&mut command, &dir.join("pebble.log"));
         let process = process.expect("pebble starts; install it with `apt-get install pebble`");
         let pebble = Self { at, ca: authority.file(), process };
-        wait::until("pebble listens", Duration::from_secs(20), || TcpStream::connect((at, PORT)).is_ok());
+        wait::until("pebble listens", || TcpStream::connect((at, PORT)).is_ok());
         pebble
     }
 

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -80,7 +79,7 @@ impl Database {
     /// When it does not end.
     pub fn stop(&mut self) {
         self.process.signal(Signal::QUIT);
-        assert!(self.process.wait(PATIENCE).is_some(), "the database ends");
+        assert!(self.process.wait().is_some(), "the database ends");
     }
 
     /// Restarts the server with its committed data.
@@ -100,7 +99,7 @@ impl Database {
         fs::write(self.dir.path().join("data/pg_hba.conf"), hba).expect("the rules are written");
         self.tls.extend(parameters.iter().flat_map(|it| ["-c".to_owned(), (*it).to_owned()]));
         self.process.signal(Signal::INT);
-        assert!(self.process.wait(PATIENCE).is_some(), "the database ends");
+        assert!(self.process.wait().is_some(), "the database ends");
         self.start_again();
     }
 
@@ -147,7 +146,7 @@ impl Database {
     }
 
     fn wait_ready(&self) {
-        wait::until("the database answers", PATIENCE, || {
+        wait::until("the database answers", || {
             self.psql("postgres", "SELECT 1").output().is_ok_and(|output| output.status.success())
         });
     }
@@ -157,7 +156,7 @@ impl Drop for Database {
     fn drop(&mut self) {
         // Its children end with it, and take their shared memory along.
         self.process.signal(Signal::QUIT);
-        self.process.wait(PATIENCE);
+        self.process.wait();
     }
 }
 
@@ -211,4 +210,3 @@ fn directory() -> PathBuf {
 }
 
 const PASSWORD: &str = "canary-4c1e";
-const PATIENCE: Duration = Duration::from_secs(60);

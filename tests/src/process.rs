@@ -43,14 +43,31 @@ impl Process {
         }
     }
 
+    /// Sends SIGSTOP, and waits until all its threads have stopped.
+    pub fn pause(&self) {
+        self.signal(Signal::STOP);
+        wait::until("the process is stopped", || {
+            let mut threads =
+                fs::read_dir(format!("/proc/{}/task", self.id())).into_iter().flatten().flatten();
+            threads.all(|thread| {
+                fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(") T "))
+            })
+        });
+    }
+
     /// Its exit status if it has ended.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().ok().flatten()
     }
 
-    /// Waits for its end; `None` when it still runs after `patience`.
-    pub fn wait(&mut self, patience: Duration) -> Option<ExitStatus> {
-        wait::for_some(patience, || self.ended())
+    /// Waits for its end; `None` when it still runs at the deadline.
+    pub fn wait(&mut self) -> Option<ExitStatus> {
+        self.wait_within(wait::DEADLINE)
+    }
+
+    /// Waits for its end; `None` when it still runs after `limit`.
+    pub fn wait_within(&mut self, limit: Duration) -> Option<ExitStatus> {
+        wait::within(limit, || self.ended())
     }
 
     /// Kills it as the machine would (SIGKILL) and waits for the end.

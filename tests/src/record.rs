@@ -17,6 +17,11 @@ impl Record {
         self.0.get(field).and_then(Value::as_str).unwrap_or_default()
     }
 
+    /// Its position among all records, in the order of the log.
+    pub fn seq(&self) -> u64 {
+        self.0["seq"].as_u64().unwrap_or_default()
+    }
+
     /// The final SIP status.
     pub fn status(&self) -> u64 {
         self.0.get("sip_status").and_then(Value::as_u64).unwrap_or_default()
@@ -30,12 +35,6 @@ impl Record {
     /// Whether the call was answered.
     pub fn answered(&self) -> bool {
         self.time_ms("answered_at").is_some()
-    }
-
-    /// Whether the call held its slots at `time_ms`, give or take `slack_ms`.
-    pub fn covers(&self, time_ms: i64, slack_ms: i64) -> bool {
-        let begun = self.time_ms("started_at").is_some_and(|begin| begin <= time_ms + slack_ms);
-        begun && self.time_ms("ended_at").is_some_and(|end| time_ms <= end + slack_ms)
     }
 }
 
@@ -96,13 +95,5 @@ mod tests {
         assert_eq!(overlap_max([call(t0, t1), call(t1, t2)].iter()), 1);
         assert_eq!(overlap_max([call(t0, t2), call(t1, t2)].iter()), 2);
         assert_eq!(overlap_max([].iter()), 0);
-    }
-
-    #[test]
-    fn a_call_covers_its_times_and_the_slack() {
-        let call = call("2026-01-01T00:00:01.000Z", "2026-01-01T00:00:02.000Z");
-        let at = time_ms("2026-01-01T00:00:02.040Z").expect("a time");
-        assert!(call.covers(at, 50));
-        assert!(!call.covers(at, 30));
     }
 }

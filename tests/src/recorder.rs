@@ -5,7 +5,6 @@ use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use rustix::process::Signal;
 
@@ -31,7 +30,7 @@ impl Recorder {
         command.args([format!("--interface={ip}"), format!("--listen-ng={ip}:2223")]);
         command.args(["--delete-delay=0", "--recording-method=pcap", "--recording-dir"]).arg(&dir);
         let rtpengine = Process::start(&mut command, &dir.join("rtpengine.log")).expect("rtpengine starts");
-        wait::until("rtpengine has its port", PATIENCE, || wait::is_bound((ip, 2223).into()));
+        wait::until("rtpengine has its port", || wait::is_bound((ip, 2223).into()));
 
         let template =
             fs::read_to_string(source::root().join("tests/scenarios/recorder.cfg")).expect("a file");
@@ -45,7 +44,7 @@ impl Recorder {
             .arg(&dir)
             .current_dir(&dir);
         let kamailio = Process::start(&mut command, &dir.join("kamailio.log")).expect("Kamailio starts");
-        wait::until("Kamailio has its port", PATIENCE, || wait::is_bound((ip, 5060).into()));
+        wait::until("Kamailio has its port", || wait::is_bound((ip, 5060).into()));
         Recorder { kamailio, rtpengine, dir }
     }
 
@@ -91,8 +90,6 @@ impl Drop for Recorder {
     fn drop(&mut self) {
         // Kamailio ends its children on SIGTERM.
         self.kamailio.signal(Signal::TERM);
-        self.kamailio.wait(PATIENCE);
+        self.kamailio.wait();
     }
 }
-
-const PATIENCE: Duration = Duration::from_secs(15);

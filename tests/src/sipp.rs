@@ -1,13 +1,16 @@
 //! SIPp, the SIP load generator: each process is one caller or one callee.
 
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use crate::process::Process;
-use crate::source;
+use crate::{source, wait};
+
+/// The scenario `caller`, whose calls stay up until [`Running::release`]. UDP only.
+pub const HELD_CALLER: &str = "held_caller";
 
 /// A SIPp process about to start.
 #[derive(Debug)]
@@ -15,6 +18,9 @@ pub struct Sipp {
     name: String,
     command: Command,
     dir: PathBuf,
+    local: SocketAddr,
+    /// A callee's transport.
+    listens: Option<Transport>,
 }
 
 /// UDP, or TCP or TLS with one connection for all calls.
@@ -31,7 +37,7 @@ pub enum Transport {
 impl Sipp {
     /// A callee at `local`; `scenario` is `uas` (built in) or a file of `tests/scenarios`.
     pub fn callee(dir: &Path, scenario: &str, local: SocketAddr, transport: Transport) -> Self {
-        Self::new(dir, scenario, local, transport)
+        Self { listens: Some(transport), ..Self::new(dir, scenario, local, transport) }
     }
 
     /// A caller at `local` whose calls go to `target`; `scenario` is `uac` (built in) or a file of `tests/scenarios`.
@@ -52,6 +58,12 @@ impl Sipp {
         let mut command = Command::new("sipp");
         if ["uac", "uas"].contains(&scenario) {
             command.args(["-sn", scenario]);
+        } else if scenario == HELD_CALLER {
+            let caller = include_str!("../scenarios/caller.xml");
+            let file = dir.join("held_caller.xml");
+            fs::write(&file, caller.replace("<pause />", "<recv request=\"MESSAGE\" />"))
+                .expect("the scenario is written");
+            command.arg("-sf").arg(file);
         } else {
             command.arg("-sf").arg(source::root().join(format!("tests/scenarios/{scenario}.xml")));
         }
@@ -67,7 +79,7 @@ impl Sipp {
         command.args(["-trace_err", "-error_file"]).arg(dir.join(format!("{name}.err")));
         command.args(["-trace_logs", "-log_file"]).arg(dir.join(format!("{name}.log")));
         command.current_dir(dir);
-        Self { name, command, dir: dir.to_owned() }
+        Self { name, command, dir: dir.to_owned(), local, listens: None }
     }
 
     /// Places `calls` calls to `to` at `rate` a second, each held for `hold`.
@@ -85,7 +97,7 @@ impl Sipp {
         self
     }
 
-    /// Starts it.
+    /// Starts it, and waits until a callee listens.
     ///
     /// # Panics
     /// When SIPp is not installed (`cargo xtask test` installs it).
@@ -93,7 +105,12 @@ impl Sipp {
         let log = self.dir.join(format!("{}.out", self.name));
         let process = Process::start(&mut self.command, &log);
         let process = process.expect("sipp starts; install it with `apt-get install sip-tester`");
-        Running { name: self.name, dir: self.dir, process }
+        wait::until("SIPp listens", || match self.listens {
+            None => true,
+            Some(Transport::Udp) => wait::is_bound(self.local),
+            Some(Transport::Tcp | Transport::Tls) => wait::is_listening(self.local),
+        });
+        Running { name: self.name, dir: self.dir, local: self.local, process }
     }
 }
 
@@ -102,6 +119,7 @@ impl Sipp {
 pub struct Running {
     name: String,
     dir: PathBuf,
+    local: SocketAddr,
     process: Process,
 }
 
@@ -110,16 +128,26 @@ impl Running {
     ///
     /// # Panics
     /// With its errors when it does not end.
-    pub fn finish(&mut self, patience: Duration) -> Counts {
-        let ended = self.process.wait(patience);
-        assert!(
-            ended.is_some(),
-            "{} did not end within {} s:\n{}",
-            self.name,
-            patience.as_secs(),
-            self.errors()
-        );
+    #[track_caller]
+    pub fn finish(&mut self) -> Counts {
+        assert!(self.process.wait().is_some(), "{} did not end:\n{}", self.name, self.errors());
         self.counts()
+    }
+
+    /// Makes a [`HELD_CALLER`] hang up its answered calls. SIPp assigns any message to a call by its Call-ID.
+    ///
+    /// # Panics
+    /// When a datagram can't be sent.
+    pub fn release(&self) {
+        let socket = UdpSocket::bind((self.local.ip(), 0)).expect("a free port");
+        for line in self.logged() {
+            if let Some(call_id) = line.trim().strip_prefix("answered ") {
+                let message = format!(
+                    "MESSAGE sip:caller SIP/2.0\r\nTo: <sip:caller>\r\nCall-ID: {call_id}\r\nCSeq: 1 MESSAGE\r\n\r\n"
+                );
+                socket.send_to(message.as_bytes(), self.local).expect("loopback takes a datagram");
+            }
+        }
     }
 
     /// Whether it has ended.
@@ -127,10 +155,10 @@ impl Running {
         self.process.ended().is_some()
     }
 
-    /// Ends it as `q` would, and returns its last counts.
+    /// Takes no new calls, waits for the end of the others, and returns its last counts.
     pub fn stop(&mut self) -> Counts {
         self.process.signal(rustix::process::Signal::USR1);
-        if self.process.wait(Duration::from_secs(10)).is_none() {
+        if self.process.wait().is_none() {
             self.process.kill();
         }
         self.counts()

@@ -2,7 +2,6 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::time::Duration;
 
 use crate::process::Process;
 use crate::{stack, wait};
@@ -15,6 +14,6 @@ pub fn start(dir: &Path, at: IpAddr, next_hop: SocketAddr) -> Process {
     let mut command = stack::python();
     command.args(["-m", "sippy.b2bua_simple", "-f", "-l", &at.to_string(), "-n", &next_hop.to_string()]);
     let process = Process::start(&mut command, &dir.join(format!("sippy-{at}"))).expect("it starts");
-    wait::until("Sippy has its port", Duration::from_secs(20), || wait::is_bound((at, 5060).into()));
+    wait::until("Sippy has its port", || wait::is_bound((at, 5060).into()));
     process
 }

@@ -85,13 +85,13 @@ const KEYS: [(f64, [(char, f64); 4]); 4] = [
     (941.0, [('*', 1_209.0), ('0', 1_336.0), ('#', 1_477.0), ('D', 1_633.0)]),
 ];
 
-/// Reads the samples of a 16-bit mono WAV; a header whose length was never filled in does not matter.
+/// Reads the samples of a 16-bit mono WAV; its header may be incomplete or blank, as it is during a recording.
 ///
 /// # Errors
 /// When the file can't be read.
 pub fn read(path: &Path) -> io::Result<Vec<i16>> {
     let bytes = fs::read(path)?;
-    let data = bytes.windows(4).position(|window| window == b"data").map_or(bytes.len(), |at| at + 8);
+    let data = bytes.windows(4).position(|window| window == b"data").map_or(44, |at| at + 8);
     let data = bytes.get(data..).unwrap_or_default();
     Ok(data.chunks_exact(2).map(|pair| i16::from_le_bytes([pair[0], pair[1]])).collect())
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::node::{Node, with_threads};
 use crate::place::Place;
 use crate::record::Record;
-use crate::wait;
+use crate::{lane, wait};
 
 /// The configuration of a test cluster.
 #[derive(Debug, Clone)]
@@ -34,20 +34,23 @@ pub struct Setup {
     pub more: String,
     /// A prefix for each node's command line: empty, or a launcher with its arguments.
     pub launcher: Vec<String>,
+    /// Whether the launcher runs an older release, which lacks `[overload]` and may have a lower apply version.
+    pub is_release: bool,
 }
 
 impl Default for Setup {
-    /// A home for each node, and a patience that a busy machine does not use up.
+    /// A home for each node.
     fn default() -> Self {
         Self {
             founders: 3,
             homes: 3,
             threads: 2,
-            detect: Duration::from_secs(1),
+            detect: lane::DETECT,
             keeps: false,
             shard_size: 0,
             more: String::new(),
             launcher: Vec::new(),
+            is_release: false,
         }
     }
 }
@@ -79,6 +82,7 @@ impl Trio {
         alter: impl Fn(&Trio, String) -> String,
         toml: impl FnOnce(&Trio) -> String,
     ) -> Self {
+        lane::check_detect(setup.detect);
         let place = Arc::new(Place::take().expect("a block of loopback addresses is free"));
         let mut trio = Self { place, setup: setup.clone(), nodes: Vec::new() };
         for id in 1..=setup.founders {
@@ -88,6 +92,9 @@ impl Trio {
         }
         trio.nodes.iter_mut().for_each(|node| node.spawn_by(&setup.launcher));
         trio.nodes.iter_mut().for_each(Node::wait_ready);
+        if !setup.is_release {
+            trio.node(1).await_version(cluster::APPLY_VERSION);
+        }
         let resources = toml(&trio);
         // `banyan apply` refuses an empty file.
         if !resources.is_empty() {
@@ -112,7 +119,7 @@ impl Trio {
             (users == self.running().count() && shards.iter().all(|it| it["state"] == "open"))
                 .then_some(shards)
         };
-        wait::for_some(PATIENCE, settled).expect("every node has a shard")
+        wait::for_some(settled).expect("every node has a shard")
     }
 
     /// Adds a node without starting it. Unless it `founds`, it waits to be admitted.
@@ -130,6 +137,9 @@ impl Trio {
     /// The node file that [`Trio::add`] writes, for a test to modify.
     pub fn node_file(&self, node: &Node, founds: bool) -> String {
         let mut file = with_threads(&node.default_node_file(), self.setup.threads);
+        if self.setup.is_release {
+            file = file.replace(lane::overload_table(), "");
+        }
         let listen = self.link(node.id());
         let detect = self.setup.detect.as_millis();
         let _ = write!(
@@ -217,7 +227,7 @@ impl Trio {
     /// # Panics
     /// When they do not.
     pub fn await_leader(&self) -> u8 {
-        wait::for_some(PATIENCE, || self.leader()).expect("the nodes agree on a leader")
+        wait::for_some(|| self.leader()).expect("the nodes agree on a leader")
     }
 
     /// Waits until the floating homes are shared out, so that each node holds as many as any other, or one less.
@@ -227,7 +237,7 @@ impl Trio {
     pub fn spread(&self) {
         let count = self.running().count();
         // A home with calls goes only to a node that has been up for half a minute.
-        wait::until("the homes are shared out", PATIENCE * 2, || {
+        wait::until("the homes are shared out", || {
             let Some(node) = self.running().next() else { return false };
             let holders: Vec<u8> =
                 (1..=self.setup.homes).filter_map(|home| self.holder(node, home)).collect();
@@ -237,6 +247,15 @@ impl Trio {
                 shares.fold((usize::MAX, 0), |(least, most), it| (least.min(it), most.max(it)));
             holders.len() == usize::from(self.setup.homes) && (count < 2 || most <= least + 1)
         });
+        self.await_replication();
+    }
+
+    /// Waits until all reachable nodes have applied what any of them has applied now.
+    ///
+    /// # Panics
+    /// When no node runs.
+    pub fn await_replication(&self) {
+        self.running().next().expect("a node runs").await_replication();
     }
 
     /// Waits until no call is up on any node, then until all running nodes have the same records, at least `at_least`.
@@ -245,18 +264,19 @@ impl Trio {
     /// # Panics
     /// When calls remain, records are missing, or two nodes have different ones.
     pub fn settle(&self, at_least: usize) -> Vec<Record> {
-        let all: Vec<Vec<Record>> = self.running().map(|node| node.settle(at_least)).collect();
         let ids = |records: &[Record]| {
             let mut ids: Vec<String> = records.iter().map(|record| record.text("id").to_owned()).collect();
             ids.sort_unstable();
             ids
         };
-        let mut all = all.into_iter();
-        let first = all.next().expect("a node runs");
-        for other in all {
-            assert!(ids(&other) == ids(&first), "{} records here, {} there", first.len(), other.len());
-        }
-        first
+        let mut all: Vec<Vec<Record>> = Vec::new();
+        let agreed = wait::for_some(|| {
+            all = self.running().map(|node| node.settle(at_least)).collect();
+            all.windows(2).all(|pair| ids(&pair[0]) == ids(&pair[1])).then_some(())
+        });
+        let counts: Vec<usize> = all.iter().map(Vec::len).collect();
+        assert!(agreed.is_some(), "the nodes have different records: {counts:?}");
+        all.into_iter().next().expect("a node runs")
     }
 
     /// Fails if any node panicked.
@@ -279,4 +299,3 @@ pub fn items(node: &Node, kind: &str) -> Vec<Value> {
 
 /// Only the test's own processes ever see it.
 const SECRET: &str = "6f1d0c2b9a8e7d6c5b4a39281706f5e4d3c2b1a09f8e7d6c5b4a392817060504\n";
-const PATIENCE: Duration = Duration::from_secs(30);

@@ -5,7 +5,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
-use std::time::Duration;
+
+use crate::wait;
 
 /// An accepted request.
 #[derive(Debug, Clone)]
@@ -85,7 +86,7 @@ impl Drop for Webhook {
 }
 
 fn serve(stream: TcpStream, manner: impl FnOnce() -> Manner, into: &Mutex<Vec<Posted>>) -> io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(wait::DEADLINE))?;
     let mut reader = BufReader::new(stream);
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
@@ -123,5 +124,3 @@ fn answer(stream: &mut TcpStream, status: &str) -> io::Result<()> {
     let head = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
     stream.write_all(head.as_bytes())
 }
-
-const PATIENCE: Duration = Duration::from_secs(10);

@@ -2,5 +2,6 @@
 
 mod architecture;
 mod ladders;
+mod lanes;
 mod scenarios;
 mod stored_format;

@@ -130,6 +130,11 @@ impl Ladder {
         self.until(time, |_| None::<()>);
     }
 
+    /// The virtual time since the world began.
+    pub fn elapsed(&self) -> Duration {
+        self.with(|stage| env::Clock::now(&*stage.world.clock).since(machine::Instant::ZERO))
+    }
+
     /// The time of day, in seconds since 1970.
     pub fn seconds(&self) -> i64 {
         self.with(|stage| env::Clock::wall(&*stage.world.clock).0 / 1_000)
@@ -237,6 +242,20 @@ impl Ladder {
         self.wait(Duration::from_secs(1));
         let scope = trunk::Scope::Trunk(trunk::Name::new(trunk).expect("a name"));
         self.a_node().cluster().read(|state| state.slots().filter(|(it, ..)| **it == scope).count())
+    }
+
+    /// Records a tenant's only payment, in EUR.
+    pub fn pay(&self, tenant: &str, amount: &str) {
+        let tenant = trunk::Name::new(tenant).expect("a name");
+        let amount = trunk::Sum::parse(amount).expect("an amount");
+        let payment = cluster::Payment {
+            id: "INV-1".to_owned(),
+            amount,
+            at: machine::WallTime(self.seconds() * 1_000),
+        };
+        let node = self.a_node();
+        let paid = self.runtime.block_on(node.cluster().pay(tenant, "EUR".to_owned(), payment));
+        paid.expect("a majority").expect("a valid payment");
     }
 
     /// A tenant's balance and what is reserved of it.

@@ -27,6 +27,8 @@ pub struct Frame {
     pub to: SocketAddrV4,
     /// The first line, of a SIP message.
     pub sip: Option<String>,
+    /// The Call-ID of a SIP message.
+    pub call_id: Option<String>,
 }
 
 /// An ARP announcement that passed the bridge.
@@ -124,10 +126,12 @@ fn read(at: Instant, frame: &[u8]) -> Option<Frame> {
         Some(SocketAddrV4::new(Ipv4Addr::from(ip), port))
     };
     let (from, to) = (address(12, 0)?, address(16, 2)?);
-    let line = datagram.get(8..)?.split(|byte| *byte == b'\r').next()?;
+    let payload = datagram.get(8..)?;
     let is_sip = [from.port(), to.port()].contains(&5060);
-    let sip = is_sip.then(|| String::from_utf8_lossy(line).into_owned());
-    Some(Frame { at, hardware, from, to, sip })
+    let message = String::from_utf8_lossy(if is_sip { payload } else { &[] });
+    let sip = message.lines().next().map(str::to_owned);
+    let call_id = message.lines().find_map(|line| line.strip_prefix("Call-ID: ")).map(str::to_owned);
+    Some(Frame { at, hardware, from, to, sip, call_id })
 }
 
 /// An ARP packet whose sender and target are the same address (RFC 5227 §2.3).
@@ -143,27 +147,28 @@ fn announcement(at: Instant, frame: &[u8]) -> Option<Announcement> {
 
 const BUFFER: usize = 32 << 20;
 const MOMENT: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
-/// The number of bytes captured per frame: the headers and the first line.
-const LOOK: usize = 160;
+/// The number of bytes captured per frame: an Ethernet frame.
+const LOOK: usize = 1_514;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_frame_is_read_as_far_as_its_first_line() {
+    fn a_frame_is_read_with_its_first_line_and_call_id() {
         let mut frame = vec![0xff; 6];
         frame.extend([2, 0, 0, 0, 0, 9, 8, 0]);
         // RFC 791: version 4, five words; protocol 17; 10.77.0.1 to 10.77.0.2.
         frame.extend([0x45, 0, 0, 0, 0, 0, 0, 0, 64, 17, 0, 0, 10, 77, 0, 1, 10, 77, 0, 2]);
         // RFC 768: 5060 to 5080.
         frame.extend([0x13, 0xc4, 0x13, 0xd8, 0, 0, 0, 0]);
-        frame.extend(b"SIP/2.0 200 OK\r\nVia: ");
+        frame.extend(b"SIP/2.0 200 OK\r\nCall-ID: a@b\r\nVia: ");
         let read = read(wait::now(), &frame).expect("it is UDP");
         assert_eq!(
             (read.from.to_string(), read.to.to_string()),
             ("10.77.0.1:5060".into(), "10.77.0.2:5080".into())
         );
         assert_eq!((read.hardware, read.sip.as_deref()), ([2, 0, 0, 0, 0, 9], Some("SIP/2.0 200 OK")));
+        assert_eq!(read.call_id.as_deref(), Some("a@b"));
     }
 }

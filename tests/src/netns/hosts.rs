@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use super::Net;
 use crate::process::Process;
 use crate::record::Record;
-use crate::{http, node, wait};
+use crate::{http, lane, metrics, node, replication, wait};
 
 /// Three hosts with a node each, a carrier and a PBX.
 #[derive(Debug)]
@@ -52,16 +52,19 @@ impl Hosts {
     /// # Panics
     /// When they do not become ready.
     pub fn start_on(net: Net, detect: Duration, file: impl Fn(&Hosts, u8) -> String) -> Hosts {
-        let dir = TempDir::with_prefix("banyan-test-").expect("a temporary directory");
+        lane::check_detect(detect);
+        let dir = lane::node_dir();
         let key = dir.path().join("cluster.key");
         fs::write(&key, SECRET).expect("the key is written");
         fs::set_permissions(key, fs::Permissions::from_mode(0o600)).expect("it is ours");
         let mut hosts = Hosts { nodes: vec![None, None, None], detect, dir, net };
         for node in NODES {
-            fs::write(hosts.file(node), file(&hosts, node)).expect("the node file is written");
+            let text = lane::overload_table().to_owned() + &file(&hosts, node);
+            fs::write(hosts.file(node), text).expect("the node file is written");
         }
         NODES.into_iter().for_each(|node| hosts.run(node));
         NODES.into_iter().for_each(|node| hosts.wait_ready(node));
+        replication::await_version(cluster::APPLY_VERSION, |path| hosts.try_get(1, path));
         hosts
     }
 
@@ -122,11 +125,9 @@ impl Hosts {
     /// Waits until a node is ready.
     ///
     /// # Panics
-    /// With its last words when that does not come.
+    /// On timeout.
     pub fn wait_ready(&self, node: u8) {
-        let is_ready = || self.ask(node, "/readyz").is_some().then_some(());
-        let ready = wait::for_some(PATIENCE, is_ready);
-        assert!(ready.is_some(), "node {node} is not ready; its log ends:\n{}", self.log_tail(node));
+        wait::until(&format!("node {node} is ready"), || self.ask(node, "/readyz").is_some());
     }
 
     /// Waits until all three nodes report that each holds one floating home.
@@ -134,7 +135,7 @@ impl Hosts {
     /// # Panics
     /// On timeout.
     pub fn wait_even(&self) {
-        wait::until("each node holds a home", PATIENCE, || {
+        wait::until("each node holds a home", || {
             NODES.into_iter().all(|asked| {
                 let mut holders: Vec<_> =
                     NODES.into_iter().filter_map(|home| self.holder(asked, home)).collect();
@@ -165,7 +166,7 @@ impl Hosts {
     /// # Panics
     /// When that node knows no leader.
     pub fn leader(&self, asked: u8) -> u8 {
-        let leader = wait::for_some(PATIENCE, || {
+        let leader = wait::for_some(|| {
             let nodes = self.items(asked, "nodes")?;
             nodes.iter().find(|it| it["leader"] == true)?["id"].as_u64()
         });
@@ -197,7 +198,11 @@ impl Hosts {
         (answer.status == 200).then_some(answer.body)
     }
 
-    /// Puts resources into the cluster.
+    fn try_get(&self, node: u8, path: &str) -> std::io::Result<http::Answer> {
+        self.net.on(Self::host(node), || http::try_get(HTTP, path))
+    }
+
+    /// Puts resources into the cluster, and waits until all reachable nodes have them.
     ///
     /// # Panics
     /// When they are refused.
@@ -205,12 +210,11 @@ impl Hosts {
         let answer = self.net.on(Self::host(1), || http::request(HTTP, "POST", "/v1/apply", toml));
         let answer = answer.expect("the node answers");
         assert_eq!(answer.status, 200, "{}", answer.body);
+        replication::await_applied(1, |node, path| self.try_get(node, path));
     }
 
-    /// The last lines of a node's log.
-    pub fn log_tail(&self, node: u8) -> String {
-        let log = fs::read(self.log_file(node)).unwrap_or_default();
-        crate::process::tail(&String::from_utf8_lossy(&log), 40)
+    fn log(&self, node: u8) -> String {
+        String::from_utf8_lossy(&fs::read(self.log_file(node)).unwrap_or_default()).into_owned()
     }
 
     fn slot(&mut self, node: u8) -> &mut Option<Process> {
@@ -251,9 +255,12 @@ impl Hosts {
 impl Drop for Hosts {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            NODES
-                .into_iter()
-                .for_each(|node| println!("the log of node {node} ends:\n{}", self.log_tail(node)));
+            for node in NODES {
+                println!(
+                    "{}",
+                    metrics::failure_report(node, self.try_get(node, "/metrics"), &self.log(node))
+                );
+            }
         }
     }
 }
@@ -262,4 +269,3 @@ const NODES: [u8; 3] = [1, 2, 3];
 const PORTS: &str = "20000-29999";
 const HTTP: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 8080);
 const SECRET: &str = "c2d7f6c4a1f24f0f9b7f6f1a2f3a4b5c6d7e8f90a1b2c3d4e5f60718293a4b5c\n";
-const PATIENCE: Duration = Duration::from_secs(30);

@@ -44,7 +44,7 @@ impl NumberedCalls {
                 let socket =
                     net.on(host, || UdpSocket::bind((net.address(host), port))).expect("the port is free");
                 syscall::set_receive_buffer(socket.as_fd(), 32 << 20).expect("a buffer");
-                socket.set_read_timeout(Some(Duration::from_secs(20))).expect("it is open");
+                socket.set_read_timeout(Some(wait::DEADLINE)).expect("it is open");
                 socket.set_nonblocking(port == RTP_PORT).expect("it is open");
                 socket
             })
@@ -104,11 +104,11 @@ impl NumberedCalls {
     /// Sends a round, a packet for each direction of each call, every 20 ms for as long as `goes_on`.
     ///
     /// # Panics
-    /// When that takes half a minute.
+    /// At the deadline.
     pub fn talk_while(&mut self, mut goes_on: impl FnMut() -> bool) {
         let began = wait::now();
         while goes_on() {
-            assert!(began.elapsed() < Duration::from_secs(30), "it does not end");
+            assert!(began.elapsed() < wait::DEADLINE, "it does not end");
             let (sequence, timestamp) =
                 (self.round.to_be_bytes(), (u32::from(self.round) * 160).to_be_bytes());
             let packet = [&[0x80, 8], &sequence[..], &timestamp, &[0, 0, 0, 1], &[0xD5; 160]].concat();
@@ -138,8 +138,17 @@ impl NumberedCalls {
 
     /// For each round from `first` on, the number of its packets that have arrived. It waits a little for late ones.
     pub fn arrived_since(&mut self, first: u16) -> Vec<usize> {
+        self.arrived_within(first, Duration::from_secs(1))
+    }
+
+    /// The same where all packets must arrive: it waits for them until the deadline.
+    pub fn await_all_since(&mut self, first: u16) -> Vec<usize> {
+        self.arrived_within(first, wait::DEADLINE)
+    }
+
+    fn arrived_within(&mut self, first: u16, limit: Duration) -> Vec<usize> {
         let all = self.ports.len() * 2;
-        wait::for_some(Duration::from_secs(1), || {
+        wait::within(limit, || {
             self.count();
             (first..self.round).all(|it| self.arrived.get(&it) >= Some(&all)).then_some(())
         });

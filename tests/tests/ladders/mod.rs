@@ -1,11 +1,16 @@
 //! Calls message by message, as in RFC 3665, through production nodes in virtual time. [`tests::ladder`] has the verbs.
 
 mod bindings;
+mod caller_name;
 mod carrier_registration;
+mod dns;
+mod instructions;
 mod media;
 mod menu;
+mod minute_limit;
 mod networks;
 mod portability;
+mod prepaid;
 mod providers;
 mod quality;
 mod slow_hook;

@@ -1,5 +1,6 @@
 //! Scenarios: a real `banyan server` between real peers. Each has addresses or a network namespace of its own, so
 //! many run at once (`.config/nextest.toml`). `cargo xtask prove` runs them at full length.
+//! Outside a module `timed`, none may depend on the speed of the machine: see docs/internals/testing.md.
 //!
 //! `t10_` basic, `t20_` members, homes that move and calls that do, `t30_` special, `t50_` faults, `t60_` three nodes.
 
@@ -9,10 +10,8 @@ mod t10_demo;
 mod t10_load;
 mod t10_reference;
 mod t20_api;
-mod t20_emergency;
-mod t20_first_day;
+mod t20_harness;
 mod t20_hooks;
-mod t20_keep_floating;
 mod t20_kernel;
 mod t20_kernel_packets;
 mod t20_members;
@@ -53,12 +52,11 @@ mod t40_scanners;
 mod t50_backup;
 mod t50_crash;
 mod t50_disk;
-mod t50_flood;
-mod t50_instructions;
 mod t50_limit;
 mod t50_machine;
 mod t50_mistakes;
 mod t50_older_data;
+mod t50_overload;
 mod t50_sink_tls;
 mod t50_sinks;
 mod t50_tables;
@@ -66,13 +64,11 @@ mod t60_accounts;
 mod t60_balance;
 mod t60_carrier;
 mod t60_chart;
-mod t60_exact;
 mod t60_examples;
 mod t60_full_disk;
 mod t60_held;
 mod t60_home_keys;
 mod t60_import;
-mod t60_minute;
 mod t60_nine;
 mod t60_node_file;
 mod t60_own_carrier;
@@ -95,3 +91,4 @@ mod t70_hook_peers;
 mod t70_service_peers;
 mod t70_storage;
 mod t70_upgrade;
+mod timed;

@@ -20,11 +20,11 @@ fn t10_a_generated_client_applies_a_trunk_reads_calls_and_pages_through_records(
         let sipp = Sipp::caller(node.dir(), "uac", caller(&node), node.sip(), Transport::Udp);
         sipp.load(20, calls, Duration::from_millis(hold), FAR_NUMBER).start()
     };
-    place(7, 100).finish(Duration::from_secs(30));
+    place(7, 100).finish();
     node.settle(7);
     let mut long = place(1, 300_000);
     let is_up = || node.calls().is_some_and(|calls| calls.iter().any(|call| call["state"] == "answered"));
-    wait::until("a call is up", Duration::from_secs(10), is_up);
+    wait::until("a call is up", is_up);
 
     let made = node.banyan(["token", "create", "crm", "--role", "admin", "-o", "json"]);
     let made: Value = serde_json::from_slice(&made.stdout).expect("a token in JSON");

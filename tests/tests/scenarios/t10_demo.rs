@@ -1,29 +1,11 @@
 //! `banyan demo`, as a stranger runs it.
 
 use std::process::Command;
-use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
 use tests::process::Process;
 use tests::{node, wait};
-
-#[test]
-fn t10_the_demo_kills_the_holder_of_live_calls_and_loses_none() {
-    let figures = demo(&["--calls", "20", "--rate", "10", "--seconds", "8"]);
-    assert_eq!(figures.get("nodes").and_then(Value::as_u64), Some(3), "{figures}");
-    assert_eq!(figures.pointer("/killed/calls").and_then(Value::as_u64), Some(20), "{figures}");
-    // The kill had an effect: the home was silent until its holder was declared dead.
-    let gap = figures.get("longest_gap_ms").and_then(Value::as_f64);
-    assert!(gap.is_some_and(|gap| gap > 100.0), "{figures}");
-}
-
-/// Control for the test above: with a single node, the demo kills none.
-#[test]
-fn t10_the_demo_of_one_node_places_calls_with_audio_both_ways_and_exits_0() {
-    let figures = demo(&["--nodes", "1", "--calls", "20", "--rate", "10", "--seconds", "3"]);
-    assert_eq!(figures.get("killed"), Some(&Value::Null), "{figures}");
-}
 
 /// Ending the demo, by SIGTERM or by SIGKILL, also ends its nodes.
 #[test]
@@ -37,11 +19,11 @@ fn t10_the_demo_takes_its_nodes_with_it() {
         let children = format!("/proc/{0}/task/{0}/children", demo.id());
         let child =
             || std::fs::read_to_string(&children).ok()?.split_whitespace().next()?.parse::<u32>().ok();
-        let server = wait::for_some(PATIENCE, child).expect("the demo has a node");
-        wait::until("the node is up", PATIENCE, || demo.output().contains("A node is up"));
+        let server = wait::for_some(child).expect("the demo has a node");
+        wait::until("the node is up", || demo.output().contains("A node is up"));
         demo.signal(signal);
-        assert!(demo.wait(PATIENCE).is_some(), "{}", demo.tail(20));
-        wait::until("its node is gone", PATIENCE, || {
+        assert!(demo.wait().is_some(), "{}", demo.tail(20));
+        wait::until("its node is gone", || {
             // Its new parent may not have buried it yet.
             let state = std::fs::read_to_string(format!("/proc/{server}/stat")).unwrap_or_default();
             state.is_empty() || state.contains(") Z ")
@@ -49,30 +31,6 @@ fn t10_the_demo_takes_its_nodes_with_it() {
         let left = dir.path().read_dir().expect("the directory is readable").count();
         assert!(signal == Signal::KILL || left == 1, "{left} files are left");
     }
-}
-
-#[test]
-fn t10_a_demo_that_is_kept_has_all_nodes_sample_calls_and_a_console() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut demo = Command::new(node::binary());
-    demo.args(["demo", "--keep", "--calls", "2", "--seconds", "2"]).env("TMPDIR", dir.path());
-    let mut demo = Process::start(&mut demo, &dir.path().join("demo.log")).expect("the binary starts");
-    wait::until("the sample runs", PATIENCE, || demo.output().contains("sign in there as bakery"));
-    let output = demo.output();
-    let console = output
-        .lines()
-        .find_map(|it| it.strip_prefix("The console: http://")?.trim_end_matches('/').parse().ok());
-    let get = |path| tests::http::get(console.expect(&output), path).expect("the node answers").body;
-    assert!(get("/").contains("dashboard.js"));
-    wait::until("each sample customer has a call", PATIENCE, || {
-        let calls = get("/v1/calls");
-        ["bakery", "clinic", "helpdesk"].iter().all(|it| calls.contains(it))
-    });
-    wait::until("all nodes are reported ready", PATIENCE, || {
-        get("/v1/nodes").matches(r#""state":"ready""#).count() == 3
-    });
-    demo.signal(Signal::TERM);
-    assert!(demo.wait(PATIENCE).is_some(), "{}", demo.tail(20));
 }
 
 /// Twenty calls, each answered, with two-way audio and a CDR; no files are left behind.
@@ -97,4 +55,48 @@ fn demo(arguments: &[&str]) -> Value {
     figures
 }
 
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The demo sets `detect` and the length of its calls itself.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn t10_the_demo_kills_the_holder_of_live_calls_and_loses_none() {
+        let figures = demo(&["--calls", "20", "--rate", "10", "--seconds", "8"]);
+        assert_eq!(figures.get("nodes").and_then(Value::as_u64), Some(3), "{figures}");
+        assert_eq!(figures.pointer("/killed/calls").and_then(Value::as_u64), Some(20), "{figures}");
+        // The kill had an effect: the home was silent until its holder was declared dead.
+        let gap = figures.get("longest_gap_ms").and_then(Value::as_f64);
+        assert!(gap.is_some_and(|gap| gap > 100.0), "{figures}");
+    }
+
+    /// Control for the test above: with a single node, the demo kills none.
+    #[test]
+    fn t10_the_demo_of_one_node_places_calls_with_audio_both_ways_and_exits_0() {
+        let figures = demo(&["--nodes", "1", "--calls", "20", "--rate", "10", "--seconds", "3"]);
+        assert_eq!(figures.get("killed"), Some(&Value::Null), "{figures}");
+    }
+
+    #[test]
+    fn t10_a_demo_that_is_kept_has_all_nodes_sample_calls_and_a_console() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut demo = Command::new(node::binary());
+        demo.args(["demo", "--keep", "--calls", "2", "--seconds", "2"]).env("TMPDIR", dir.path());
+        let mut demo = Process::start(&mut demo, &dir.path().join("demo.log")).expect("the binary starts");
+        wait::until("the sample runs", || demo.output().contains("sign in there as bakery"));
+        let output = demo.output();
+        let console = output
+            .lines()
+            .find_map(|it| it.strip_prefix("The console: http://")?.trim_end_matches('/').parse().ok());
+        let get = |path| tests::http::get(console.expect(&output), path).expect("the node answers").body;
+        assert!(get("/").contains("dashboard.js"));
+        wait::until("each sample customer has a call", || {
+            let calls = get("/v1/calls");
+            ["bakery", "clinic", "helpdesk"].iter().all(|it| calls.contains(it))
+        });
+        wait::until("all nodes are reported ready", || {
+            get("/v1/nodes").matches(r#""state":"ready""#).count() == 3
+        });
+        demo.signal(Signal::TERM);
+        assert!(demo.wait().is_some(), "{}", demo.tail(20));
+    }
+}

@@ -8,16 +8,6 @@ use tests::node::Node;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::{Sipp, Transport};
 
-#[test]
-fn t10_two_hundred_calls_a_second_over_udp() {
-    every_call_is_answered_ended_and_recorded_once(Transport::Udp);
-}
-
-#[test]
-fn t10_two_hundred_calls_a_second_over_tcp() {
-    every_call_is_answered_ended_and_recorded_once(Transport::Tcp);
-}
-
 /// Control for the two above: with a trunk that admits nothing, the same load ends in refusals, each recorded once.
 #[test]
 fn t10_a_trunk_without_slots_refuses_every_call_and_records_each() {
@@ -25,7 +15,7 @@ fn t10_a_trunk_without_slots_refuses_every_call_and_records_each() {
     let mut caller = Sipp::caller(node.dir(), "caller", caller(&node), node.sip(), Transport::Udp)
         .load(50, 50, Duration::from_millis(100), FAR_NUMBER)
         .start();
-    let counts = caller.finish(Duration::from_secs(45));
+    let counts = caller.finish();
     assert_eq!((counts.successful, counts.failed), (50, 0), "{}", caller.errors());
     assert_eq!(caller.logged(), Vec::<String>::new(), "no call is answered");
     let records = node.settle(50);
@@ -65,13 +55,13 @@ fn t10_an_account_registers_calls_and_is_called() {
 fn every_call_is_answered_ended_and_recorded_once(transport: Transport) {
     let seconds = length(10, 60);
     let calls = 200 * seconds;
-    let mut node = Node::with_resources(|node| office_and_carrier(node, transport, 1_000));
+    let mut node = Node::on_disk(|node| office_and_carrier(node, transport, 1_000));
     let mut callees = Sipp::callee(node.dir(), "uas", callee(&node), transport).start();
     let mut callers = Sipp::caller(node.dir(), "uac", caller(&node), node.sip(), transport)
         .load(200, calls, Duration::from_millis(200), FAR_NUMBER)
         .start();
 
-    let placed = callers.finish(Duration::from_secs(u64::from(seconds) + 60));
+    let placed = callers.finish();
     assert_eq!((placed.successful, placed.failed), (calls.into(), 0), "{}", callers.errors());
     let records = node.settle(calls as usize);
     let taken = callees.stop();
@@ -86,4 +76,19 @@ fn every_call_is_answered_ended_and_recorded_once(transport: Transport) {
         assert_eq!((record.text("trunk"), record.text("gateway")), ("office", "carrier"), "{}", record.0);
     }
     assert!(node.stop().success(), "SIGTERM with no call up ends in exit 0");
+}
+
+/// With the default thresholds, the node must keep up with this rate.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn t10_two_hundred_calls_a_second_over_udp() {
+        every_call_is_answered_ended_and_recorded_once(Transport::Udp);
+    }
+
+    #[test]
+    fn t10_two_hundred_calls_a_second_over_tcp() {
+        every_call_is_answered_ended_and_recorded_once(Transport::Tcp);
+    }
 }

@@ -14,17 +14,7 @@ use tests::orders::{Load, office};
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::{Sipp, Transport};
 use tests::trio::{Setup, Trio};
-use tests::{http, wait};
-
-const PATIENCE: Duration = Duration::from_secs(20);
-
-fn await_tokens(node: &Node) {
-    wait::until("all nodes know tokens", PATIENCE, || {
-        let status = http::get(node.http(), "/v1/status").map(|answer| answer.body).unwrap_or_default();
-        let status: Value = serde_json::from_str(&status).unwrap_or_default();
-        status["apply_version"].as_u64() >= Some(8)
-    });
-}
+use tests::wait;
 
 fn said(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
@@ -33,19 +23,15 @@ fn said(output: &Output) -> String {
 #[test]
 fn t20_a_token_counts_on_all_nodes_until_it_is_revoked_on_one() {
     let trio = Trio::start(&Setup::default(), office);
-    await_tokens(trio.node(1));
     let made = trio.node(1).banyan(["token", "create", "looks", "-o", "json"]);
     let secret = serde_json::from_slice::<Value>(&made.stdout).expect("a token in JSON")["secret"].clone();
     let secret = secret.as_str().expect("a secret");
     let ask = |id: u8, words: &[&str]| trio.node(id).banyan([&["--token", secret], words].concat());
-    // Retry: the token may reach this node a moment later.
-    wait::until("node 2 knows it", PATIENCE, || ask(2, &["get", "trunks"]).status.success());
+    assert!(ask(2, &["get", "trunks"]).status.success());
     let refused = ask(3, &["delete", "trunk", "office"]);
     assert!(!refused.status.success() && said(&refused).contains("the token looks has the role read"));
     assert!(trio.node(3).banyan(["token", "revoke", "looks"]).status.success());
-    wait::until("node 1 has heard it", PATIENCE, || {
-        said(&ask(1, &["get", "trunks"])).contains("no such token is known")
-    });
+    assert!(said(&ask(1, &["get", "trunks"])).contains("no such token is known"));
     let audit = trio.node(2).get("audit", &[]);
     let last: Vec<&Value> = audit.iter().rev().take(2).map(|change| &change["what"]).collect();
     assert_eq!(last, [&json!("withdrawn"), &json!("created")]);
@@ -54,7 +40,6 @@ fn t20_a_token_counts_on_all_nodes_until_it_is_revoked_on_one() {
 #[test]
 fn t20_an_editor_overwrites_nobody() {
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10));
-    await_tokens(&node);
     let editor = node.dir().join("editor");
     let edit = |script: &str| {
         fs::write(&editor, format!("#!/bin/sh\n{script}\n")).expect("written");
@@ -98,7 +83,7 @@ struct Stream(BufReader<TcpStream>, u16);
 impl Stream {
     fn open(node: &Node, more: &str) -> Stream {
         let mut stream = TcpStream::connect(node.http()).expect("it listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a socket has one");
+        stream.set_read_timeout(Some(wait::DEADLINE)).expect("a socket has one");
         let request = format!("GET /v1/events HTTP/1.1\r\nHost: {}\r\n{more}\r\n", node.http());
         stream.write_all(request.as_bytes()).expect("sent");
         let mut reader = BufReader::new(stream);
@@ -132,7 +117,7 @@ fn t20_events_tell_of_calls_and_go_on_after_a_lost_connection() {
     stream.read_until("reset", "read the lists");
     let place = || {
         let sipp = Sipp::caller(node.dir(), "uac", caller(&node), node.sip(), Transport::Udp);
-        sipp.load(10, 1, Duration::from_millis(300), FAR_NUMBER).start().finish(PATIENCE)
+        sipp.load(10, 1, Duration::from_millis(300), FAR_NUMBER).start().finish()
     };
     place();
     stream.read_until("call", "\"state\":\"ringing\"");
@@ -165,5 +150,5 @@ fn t20_a_thousand_streams_are_refused_in_time_and_no_call_notices() {
     let figures = load.figures();
     assert_eq!((&figures["answered"], &figures["placed"]), (&json!(100), &json!(100)), "{figures}");
     drop(streams);
-    wait::until("there is room again", PATIENCE, || Stream::open(trio.node(1), "").1 == 200);
+    wait::until("there is room again", || Stream::open(trio.node(1), "").1 == 200);
 }

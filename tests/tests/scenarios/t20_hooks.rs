@@ -3,14 +3,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
-use std::time::Duration;
 
 use tests::netns::Net;
 use tests::node::Node;
 use tests::trio::{Setup, Trio, items};
 use tests::{http, wait};
-
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Writes a hook beside a node's file, and returns the table of a home that it moves.
 fn home(node: &Node, name: &str, last: u8, timeout: &str, script: &str) -> String {
@@ -26,12 +23,18 @@ fn home(node: &Node, name: &str, last: u8, timeout: &str, script: &str) -> Strin
 #[test]
 fn t20_slow_hooks_run_side_by_side_within_their_time_limits() {
     let mut node = Node::new();
-    let script = "sleep 2; touch \"$0.ended\"";
-    let homes = home(&node, "patient", 81, "20s", script) + &home(&node, "hasty", 82, "1s", script);
+    let script = "echo $$ >> \"$0.pids\"; while [ -e \"$0\" ] && [ ! -e \"$0.released\" ]; do sleep 0.2; done; touch \"$0.ended\"";
+    let homes = home(&node, "patient", 81, "1h", script) + &home(&node, "hasty", 82, "1s", script);
     node.write_node_file(&(node.default_node_file() + &homes));
     node.spawn();
-    wait::until("the slow hook ends", PATIENCE, || node.dir().join("patient.ended").exists());
-    wait::until("the other is stopped", PATIENCE, || node.log().contains("not done after 1s"));
+    wait::until("the hook with the short limit is stopped", || node.log().contains("not done after 1s"));
+    let pids = |hook: &str| fs::read_to_string(node.dir().join(format!("{hook}.pids"))).unwrap_or_default();
+    wait::until("its process is gone", || {
+        pids("hasty").lines().next().is_some_and(|pid| fs::metadata(format!("/proc/{pid}/cwd")).is_err())
+    });
+    fs::write(node.dir().join("patient.released"), "").expect("written");
+    wait::until("the slow hook ends", || node.dir().join("patient.ended").exists());
+    assert_eq!(pids("patient").lines().count(), 1, "it ran once, beside the other");
     assert!(!node.dir().join("hasty.ended").exists());
 }
 
@@ -45,7 +48,7 @@ fn t20_every_node_shows_the_hook_of_every_home() {
     );
     fs::write(&hook, script).expect("a program");
     fs::set_permissions(&hook, fs::Permissions::from_mode(0o755)).expect("it may run");
-    let setup = Setup { homes: 1, detect: Duration::from_secs(2), ..Setup::default() };
+    let setup = Setup { homes: 1, ..Setup::default() };
     let with_hook = |_: &Trio, file: String| format!("{file}hook = \"{}\"\n", hook.display());
     let trio = Trio::start_with(&setup, with_hook, |_| "[[tenant]]\nname = \"a\"\n".to_owned());
     let shows = |state: &str| {
@@ -54,7 +57,7 @@ fn t20_every_node_shows_the_hook_of_every_home() {
             let hook = homes.iter().find(|home| home["name"] == "h1").map(|home| &home["hook"]);
             hook.and_then(|hook| hook["summary"].as_str()).is_some_and(|it| it.contains(state))
         };
-        wait::until(state, PATIENCE, || trio.running().all(is_shown));
+        wait::until(state, || trio.running().all(is_shown));
         trio.node(trio.holder(trio.node(1), 1).expect("it has a holder"))
     };
     let readiness = |node: &Node| http::get(node.http(), "/readyz").map(|it| (it.status, it.body)).ok();
@@ -73,9 +76,9 @@ fn t20_every_node_shows_the_hook_of_every_home() {
     fs::remove_file(dir.path().join("slow")).expect("removed");
     shows("exit status: 3: no permission");
     let failed = "not ready: the hook of 1 address(es) has failed: `banyan get homes` says why\n";
-    wait::until("it is not ready", PATIENCE, || readiness(next) == Some((503, failed.to_owned())));
-    wait::until("the metric shows it", PATIENCE, || metric(next, "failing") == Some(1.0));
-    wait::until("the table shows it", PATIENCE, || {
+    wait::until("it is not ready", || readiness(next) == Some((503, failed.to_owned())));
+    wait::until("the metric shows it", || metric(next, "failing") == Some(1.0));
+    wait::until("the table shows it", || {
         String::from_utf8_lossy(&first.banyan(["get", "homes"]).stdout).contains("no permission")
     });
 
@@ -100,7 +103,7 @@ fn t20_an_ipv6_home_is_not_the_source_of_other_connections() {
     let mut command = net.command("a", tests::node::binary());
     command.args(["server", "--config", "node.toml"]).current_dir(dir.path()).stderr(Stdio::null());
     let mut server = command.spawn().expect("it starts");
-    let held = wait::for_some(PATIENCE, || ip("address show eth0").contains("2001:db8::21").then_some(()));
+    let held = wait::for_some(|| ip("address show eth0").contains("2001:db8::21").then_some(()));
     let route = ip("route get 2001:db8::22");
     server.kill().and_then(|()| server.wait()).expect("it ends");
     assert!(held.is_some() && route.contains("src 2001:db8::11 "), "{held:?} {route}");

@@ -9,9 +9,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tests::netns::{Hosts, Net, NumberedCalls};
 use tests::process::Process;
-use tests::{http, length, node, wait};
+use tests::{http, lane, length, metrics, node, wait};
 
-const PATIENCE: Duration = Duration::from_secs(20);
 /// What the docs name.
 const CAPABILITIES: &str = "-all,+bpf,+net_admin";
 
@@ -27,7 +26,7 @@ impl Lone {
         let net = Net::build(&["node", "carrier", "pbx"]);
         // Checksums are then completed when a packet leaves, and so the peers verify them.
         net.sh("node", "ethtool -K eth0 tx off");
-        Lone { process: None, dir: TempDir::new().expect("a directory"), net }
+        Lone { process: None, dir: lane::node_dir(), net }
     }
 
     fn sip(&self) -> SocketAddr {
@@ -39,7 +38,7 @@ impl Lone {
         let file = format!(
             "[node]\nid = 1\ndata_dir = 'data'\n[sip]\nlisten = ['udp://{sip}']\n[media]\naddress = '{ip}'\nkernel = '{kernel}'\n"
         );
-        fs::write(self.dir.path().join("node.toml"), file).expect("a file");
+        fs::write(self.dir.path().join("node.toml"), file + lane::overload_table()).expect("a file");
         let mut command = self.net.command("node", "setpriv");
         command.args(["--inh-caps=-all", "--bounding-set", capabilities]).arg(node::binary());
         command.args(["server", "--config", "node.toml"]).current_dir(self.dir.path());
@@ -48,7 +47,7 @@ impl Lone {
 
     fn start(&mut self, capabilities: &str, kernel: &str) {
         self.spawn(capabilities, kernel);
-        wait::until("the node is ready", PATIENCE, || self.get("/readyz").is_some());
+        wait::until("the node is ready", || self.get("/readyz").is_some());
     }
 
     fn kill(&mut self) {
@@ -95,10 +94,9 @@ impl Lone {
 impl Drop for Lone {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            println!(
-                "the node's log:\n{}",
-                fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
-            );
+            let metrics = self.net.on("node", || http::try_get(([127, 0, 0, 1], 8080).into(), "/metrics"));
+            let log = fs::read_to_string(self.dir.path().join("log")).unwrap_or_default();
+            println!("{}", metrics::failure_report(1, metrics, &log));
         }
     }
 }
@@ -128,7 +126,7 @@ fn t20_no_packet_is_lost_while_a_lone_node_is_killed_or_stopped_and_started_agai
         assert_eq!(node.rules(), Some(count * 2));
     }
     calls.talk(25);
-    let arrived = calls.arrived_since(0);
+    let arrived = calls.await_all_since(0);
     assert!(arrived.iter().all(|it| *it == count * 2), "{arrived:?}");
     println!("{} packets of {count} calls, each once", arrived.iter().sum::<usize>());
 
@@ -139,26 +137,6 @@ fn t20_no_packet_is_lost_while_a_lone_node_is_killed_or_stopped_and_started_agai
     let first = calls.round();
     calls.talk(3);
     assert_eq!((calls.arrived_since(first), node.has_filter()), (vec![0; 3], false));
-}
-
-#[test]
-fn t20_the_kernel_forwards_no_longer_than_is_paid_for() {
-    let mut node = Lone::new();
-    node.start(CAPABILITIES, "auto");
-    let money = "tenant = 'shop'\ntariff = 'retail'\n[[tenant]]\nname = 'shop'\ncredit = '0'\n\
-        [[tariff]]\nname = 'retail'\ncurrency = 'EUR'\nrates = [{ prefix = '+1', per_minute = '60', increments = [1, 1] }]";
-    node.apply(&NumberedCalls::resources(&node.net, money));
-    node.banyan(&["pay", "shop", "6", "EUR", "--id", "first"]);
-    let mut calls = NumberedCalls::place(&node.net, node.sip(), 1);
-    let answered = wait::now();
-    calls.talk_while(|| node.rules() != Some(2) || answered.elapsed() < Duration::from_millis(1_500));
-    node.kill();
-    let killed = calls.round();
-    calls.talk_while(|| answered.elapsed() < Duration::from_secs(6));
-    let spent = calls.round();
-    calls.talk(10);
-    assert_eq!(calls.arrived_since(killed)[..10], [2; 10]);
-    assert_eq!(calls.arrived_since(spent), [0; 10]);
 }
 
 #[test]
@@ -186,41 +164,70 @@ fn t20_without_the_kernel_path_the_process_relays_and_says_why() {
         calls.talk(10);
         let first = calls.round();
         calls.talk(25);
-        assert_eq!((calls.arrived_since(first), node.has_filter()), (vec![2; 25], false), "{why}");
+        assert_eq!((calls.await_all_since(first), node.has_filter()), (vec![2; 25], false), "{why}");
     }
 }
 
-/// The peers go on sending to the old holder's machine, so each packet that arrives was forwarded there.
-#[test]
-fn t20_the_kernel_of_a_floating_home_stops_with_the_lease_or_the_process() {
-    let lease = Duration::from_secs(1);
-    let mut hosts = Hosts::start_with(lease * 2, |file| {
-        file.replace("[cluster]\n", "[cluster]\non_quorum_loss = 'keep-floating'\n")
-    });
-    hosts.apply(&NumberedCalls::resources(&hosts.net, ""));
-    for (node, signal) in [(1, Signal::STOP), (2, Signal::KILL)] {
-        let home = hosts.home_of(node);
-        for peer in ["pbx", "carrier"] {
-            hosts.net.pin(peer, Net::at(100 + home), Hosts::host(node));
-        }
-        let mut calls = NumberedCalls::place(&hosts.net, Hosts::home(home), 5);
-        calls.talk_while(|| {
-            hosts.metric(node, "banyan_media_kernel_rules").and_then(|it| it.parse().ok()) < Some(10)
+/// The subject is the moment at which the kernel stops forwarding.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn t20_the_kernel_forwards_no_longer_than_is_paid_for() {
+        let mut node = Lone::new();
+        node.start(CAPABILITIES, "auto");
+        let money = "tenant = 'shop'\ntariff = 'retail'\n[[tenant]]\nname = 'shop'\ncredit = '0'\n\
+            [[tariff]]\nname = 'retail'\ncurrency = 'EUR'\nrates = [{ prefix = '+1', per_minute = '60', increments = [1, 1] }]";
+        node.apply(&NumberedCalls::resources(&node.net, money));
+        node.banyan(&["pay", "shop", "6", "EUR", "--id", "first"]);
+        let mut calls = NumberedCalls::place(&node.net, node.sip(), 1);
+        let answered = wait::now();
+        calls.talk_while(|| node.rules() != Some(2) || answered.elapsed() < Duration::from_millis(1_500));
+        node.kill();
+        let killed = calls.round();
+        calls.talk_while(|| answered.elapsed() < Duration::from_secs(6));
+        let spent = calls.round();
+        calls.talk(10);
+        assert_eq!(calls.arrived_since(killed)[..10], [2; 10]);
+        assert_eq!(calls.arrived_since(spent), [0; 10]);
+    }
+
+    /// The peers go on sending to the old holder's machine, so each packet that arrives was forwarded there.
+    #[test]
+    fn t20_the_kernel_of_a_floating_home_stops_with_the_lease_or_the_process() {
+        let lease = Duration::from_secs(1);
+        let mut hosts = Hosts::start_with(lease * 2, |file| {
+            file.replace("[cluster]\n", "[cluster]\non_quorum_loss = 'keep-floating'\n")
         });
-        let (first, began) = (calls.round(), wait::now());
-        hosts.signal(node, signal);
-        if signal == Signal::KILL {
-            hosts.kill(node);
-        } else {
-            calls.talk_while(|| began.elapsed() < lease + Duration::from_millis(5));
-            assert_eq!(calls.arrived_since(first)[..3], [10; 3], "the kernel forwards for a stopped process");
-        }
-        let ended = calls.round();
-        calls.talk(25);
-        assert_eq!(calls.arrived_since(ended), [0; 25], "{signal:?}");
-        if signal == Signal::STOP {
-            hosts.signal(node, Signal::CONT);
-            hosts.wait_even();
+        hosts.apply(&NumberedCalls::resources(&hosts.net, ""));
+        for (node, signal) in [(1, Signal::STOP), (2, Signal::KILL)] {
+            let home = hosts.home_of(node);
+            for peer in ["pbx", "carrier"] {
+                hosts.net.pin(peer, Net::at(100 + home), Hosts::host(node));
+            }
+            let mut calls = NumberedCalls::place(&hosts.net, Hosts::home(home), 5);
+            calls.talk_while(|| {
+                hosts.metric(node, "banyan_media_kernel_rules").and_then(|it| it.parse().ok()) < Some(10)
+            });
+            let (first, began) = (calls.round(), wait::now());
+            hosts.signal(node, signal);
+            if signal == Signal::KILL {
+                hosts.kill(node);
+            } else {
+                calls.talk_while(|| began.elapsed() < lease + Duration::from_millis(5));
+                assert_eq!(
+                    calls.arrived_since(first)[..3],
+                    [10; 3],
+                    "the kernel forwards for a stopped process"
+                );
+            }
+            let ended = calls.round();
+            calls.talk(25);
+            assert_eq!(calls.arrived_since(ended), [0; 25], "{signal:?}");
+            if signal == Signal::STOP {
+                hosts.signal(node, Signal::CONT);
+                hosts.wait_even();
+            }
         }
     }
 }

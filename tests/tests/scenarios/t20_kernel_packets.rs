@@ -20,7 +20,6 @@ use tests::netns::frame::{self, Way};
 use tests::wait;
 
 const ID: RelayId = RelayId(1);
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// No sweep is ever due, so the test alone decides when rules are inserted.
 struct Frozen;
@@ -95,7 +94,7 @@ impl Bench {
             syscall::packet_socket(index, syscall::FrameFilter::Nothing).expect("root may")
         });
         let callee = net.on("carrier", || UdpSocket::bind(at(callee, 6_000))).expect("the port is free");
-        callee.set_read_timeout(Some(PATIENCE)).expect("it is open");
+        callee.set_read_timeout(Some(wait::DEADLINE)).expect("it is open");
         Bench { relay, way, wire, callee, net }
     }
 
@@ -178,8 +177,8 @@ fn play(is_ipv6: bool, has_kernel: bool) -> (Vec<(SocketAddr, Vec<u8>)>, SideFig
         bench.send(&frame);
         handled += u64::from(is_handled);
         let is_done = |it: &SideFigures| it.packets + it.invalid + it.strange > handled;
-        let figures = wait::for_some(PATIENCE, || (0..200).map(|_| bench.figures()).find(is_done))
-            .expect("it is counted");
+        let figures =
+            wait::for_some(|| (0..200).map(|_| bench.figures()).find(is_done)).expect("it is counted");
         if figures.relayed > received.len() as u64 {
             received.push(bench.receive());
             by_rule += usize::from(had_rule && bench.relay.kernel_rules() == Ok(2));
@@ -219,34 +218,39 @@ fn t20_a_packet_with_a_wrong_checksum_is_not_repaired() {
     }
 }
 
-#[test]
-fn t20_silence_and_a_moved_peer_are_noticed_behind_a_rule() {
-    let mut bench = Bench::new(false, true, Arc::new(SystemClock::start()));
-    bench.adopt();
-    let (mut sequence, mut events) = (0, Vec::new());
-    let mut talk = |bench: &Bench, is_heard: bool| {
-        sequence += 1;
-        if is_heard {
-            bench.send(&frame::build(bench.way, &rtp(8, sequence, 1, 160)));
-        }
-        wait::pass(Duration::from_millis(20));
-        let mut new = Vec::new();
-        bench.relay.poll_events(&mut new);
-        events.extend(new.into_iter().filter_map(|it| match it {
-            RelayEvent::Silent { side: env::RelaySide::Ingress, .. } => Some(("silent", 0)),
-            RelayEvent::Heard { .. } => Some(("resumed", 0)),
-            RelayEvent::Latched { remote, .. } => Some(("latched", remote.rtp.port())),
-            _ => None,
-        }));
-        events.clone()
-    };
-    assert!((0..150).all(|_| talk(&bench, true).is_empty()) && bench.relay.kernel_rules() != Ok(0));
-    bench.way.from.set_port(7_000);
-    wait::until("the peer is followed", PATIENCE, || !talk(&bench, true).is_empty());
-    wait::until("its new port has a rule", PATIENCE, || {
-        talk(&bench, true).len() == 1 && bench.relay.kernel_rules() == Ok(1)
-    });
-    wait::until("it is silent", PATIENCE, || talk(&bench, false).len() == 2);
-    wait::until("it resumes", PATIENCE, || talk(&bench, true).len() == 3);
-    assert_eq!(talk(&bench, true), [("latched", 7_000), ("silent", 0), ("resumed", 0)]);
+/// The relay's silence timer runs on the real clock here.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn t20_silence_and_a_moved_peer_are_noticed_behind_a_rule() {
+        let mut bench = Bench::new(false, true, Arc::new(SystemClock::start()));
+        bench.adopt();
+        let (mut sequence, mut events) = (0, Vec::new());
+        let mut talk = |bench: &Bench, is_heard: bool| {
+            sequence += 1;
+            if is_heard {
+                bench.send(&frame::build(bench.way, &rtp(8, sequence, 1, 160)));
+            }
+            wait::pass(Duration::from_millis(20));
+            let mut new = Vec::new();
+            bench.relay.poll_events(&mut new);
+            events.extend(new.into_iter().filter_map(|it| match it {
+                RelayEvent::Silent { side: env::RelaySide::Ingress, .. } => Some(("silent", 0)),
+                RelayEvent::Heard { .. } => Some(("resumed", 0)),
+                RelayEvent::Latched { remote, .. } => Some(("latched", remote.rtp.port())),
+                _ => None,
+            }));
+            events.clone()
+        };
+        assert!((0..150).all(|_| talk(&bench, true).is_empty()) && bench.relay.kernel_rules() != Ok(0));
+        bench.way.from.set_port(7_000);
+        wait::until("the peer is followed", || !talk(&bench, true).is_empty());
+        wait::until("its new port has a rule", || {
+            talk(&bench, true).len() == 1 && bench.relay.kernel_rules() == Ok(1)
+        });
+        wait::until("it is silent", || talk(&bench, false).len() == 2);
+        wait::until("it resumes", || talk(&bench, true).len() == 3);
+        assert_eq!(talk(&bench, true), [("latched", 7_000), ("silent", 0), ("resumed", 0)]);
+    }
 }

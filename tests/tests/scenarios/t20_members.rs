@@ -1,20 +1,13 @@
 //! The members of a cluster as an operator changes them, with real processes: join, drain, restart, remove.
 
-use std::time::Duration;
-
 use serde_json::Value;
-use tests::length;
 use tests::orders::{Load, office};
 use tests::trio::{Setup, Trio};
-use tests::wait;
-
-/// Nothing here asserts a time: a busy machine is no dead node.
-const DETECT: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(30);
+use tests::{length, wait};
 
 #[test]
 fn t20_a_node_joins_takes_its_share_and_goes_without_a_trace() {
-    let mut cluster = Trio::start(&Setup { homes: 6, detect: DETECT, ..Setup::default() }, office);
+    let mut cluster = Trio::start(&Setup { homes: 6, ..Setup::default() }, office);
     let (code, words) = cluster.order(1, &["join", "4@127.0.0.1"]);
     assert_eq!(code, 2, "{words}");
 
@@ -35,12 +28,12 @@ fn t20_a_node_joins_takes_its_share_and_goes_without_a_trace() {
     assert!(words.contains("banyan node drain 4"), "{words}");
     cluster.ordered(2, &["drain", "4"]);
     assert_eq!(cluster.row(1, 4)["state"], "drained");
-    assert!(!cluster.node(4).ready());
+    wait::until("it is not ready", || !cluster.node(4).ready());
     cluster.ordered(3, &["remove", "4"]);
-    let status = cluster.node_mut(4).wait_end(PATIENCE);
+    let status = cluster.node_mut(4).wait_end();
     assert_eq!(status.and_then(|status| status.code()), Some(0), "{}", cluster.node(4).log_tail());
     for id in 1..=3 {
-        wait::until("every node has forgotten it", PATIENCE, || cluster.row(id, 4) == Value::Null);
+        wait::until("every node has forgotten it", || cluster.row(id, 4) == Value::Null);
         let homes = cluster.node(id).get("homes", &[]);
         assert_eq!(homes.len(), 6 + 3, "{homes:?}");
         assert!(homes.iter().all(|home| home["holder"] != 4), "{homes:?}");
@@ -53,7 +46,7 @@ fn t20_a_node_joins_takes_its_share_and_goes_without_a_trace() {
 /// Each node in turn is drained, stopped, started and resumed under load. No call is affected.
 #[test]
 fn t20_a_rolling_restart_under_load_loses_nothing() {
-    let mut cluster = Trio::start(&Setup { detect: DETECT, ..Setup::default() }, office);
+    let mut cluster = Trio::start(&Setup::default(), office);
     let rate = length(30, 100);
     let load = Load::start(cluster.home(1), cluster.pbx(), (1_000_000, rate), 1.5);
     let mut left = vec![1, 2, 3];
@@ -65,15 +58,16 @@ fn t20_a_rolling_restart_under_load_loses_nothing() {
         let at = left.iter().position(|id| *id == holder).unwrap_or(0);
         let id = left.remove(at);
         let other = id % 3 + 1;
-        wait::until("calls are up", PATIENCE, || cluster.node(other).calls().is_some_and(|it| it.len() > 20));
+        wait::until("calls are up", || cluster.node(other).calls().is_some_and(|it| it.len() > 20));
         cluster.ordered(other, &["drain", &id.to_string()]);
         assert_eq!(cluster.row(other, id)["calls"], 0);
         assert!(cluster.node_mut(id).stop().success(), "{}", cluster.node(id).log_tail());
+        wait::until("it has left", || cluster.row(other, id)["alive"] == false);
         // The node announced its shutdown, so no failure detection was needed.
         let row = cluster.row(other, id);
         assert_eq!((&row["alive"], &row["state"]), (&Value::Bool(false), &Value::from("stopped")), "{row}");
         cluster.node_mut(id).spawn();
-        wait::until("it is back", PATIENCE, || cluster.row(other, id)["state"] == "drained");
+        wait::until("it is back", || cluster.row(other, id)["state"] == "drained");
         cluster.ordered(other, &["resume", &id.to_string()]);
         cluster.node_mut(id).wait_ready();
     }
@@ -95,7 +89,7 @@ fn t20_a_rolling_restart_under_load_loses_nothing() {
 /// A warning is something to look into; a node that was stopped and started is not.
 #[test]
 fn t20_a_clean_restart_warns_of_nothing() {
-    let mut cluster = Trio::start(&Setup { detect: DETECT, ..Setup::default() }, office);
+    let mut cluster = Trio::start(&Setup::default(), office);
     cluster.spread();
     let said: Vec<usize> = (1..=3).map(|id| cluster.node(id).log().len()).collect();
     for id in [1, 2, 3, 1, 2, 3] {

@@ -4,39 +4,34 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use peer::Mix;
-use peer::load::{LoadArgs, Report, run};
+use peer::load::{LoadArgs, Report};
 use rustix::process::Signal;
+use tests::held_calls::{HeldCalls, UNTIL_RELEASED};
 use tests::netns::{Capture, Frame, Hosts, Net};
-use tests::{length, proving, wait};
+use tests::{lane, proving, wait};
 
 #[test]
 fn t20_a_killed_holders_calls_go_on_and_nobody_hears_of_it() {
-    let mut hosts = stage(length(Duration::from_secs(2), Duration::from_millis(500)));
-    let (mut records, mut first_ms, mut gaps_ms) = (0, Vec::new(), Vec::new());
-    // The leader once; at full length each node, ten times.
-    for round in 0..length(1, 30) {
-        let victim = if proving() { round % 3 + 1 } else { hosts.leader(1) };
-        // In every fourth round the guard dies with its server, so only a timeout can detect the failure.
-        let (first, gap) = one_kill(&mut hosts, victim, round % 4 == 3, &mut records);
-        first_ms.push(first);
-        gaps_ms.push(gap);
-    }
-    first_ms.sort_by(f64::total_cmp);
-    gaps_ms.sort_by(f64::total_cmp);
-    println!("kill to the survivor's first packet: {first_ms:.0?} ms; longest audio gaps: {gaps_ms:.0?} ms");
+    let mut hosts = stage(lane::DETECT);
+    let leader = hosts.leader(1);
+    one_kill(&mut hosts, leader, false, (20, 3), &mut 0);
 }
 
 /// Kills a node amid calls that talk and calls that ring, and starts it again. Gives how long its home was silent, and
 /// the longest silence of any call, in milliseconds.
-fn one_kill(hosts: &mut Hosts, victim: u8, guard_too: bool, records: &mut usize) -> (f64, f64) {
+fn one_kill(
+    hosts: &mut Hosts,
+    victim: u8,
+    guard_too: bool,
+    (talking, ringing): (usize, usize),
+    records: &mut usize,
+) -> (f64, f64) {
     let survivor = victim % 3 + 1;
     let home = hosts.home_of(victim);
     let capture = Capture::start(&hosts.net, &["carrier", "pbx"]);
-    let (talking, ringing) = length((20, 3), (300, 34));
     let calls = [
         Calls::place(hosts, home, Kind::Talk, talking),
         Calls::place(hosts, home, Kind::Answer, ringing),
@@ -44,25 +39,23 @@ fn one_kill(hosts: &mut Hosts, victim: u8, guard_too: bool, records: &mut usize)
         Calls::place(hosts, home, Kind::Refuse, ringing),
     ];
     let placed: usize = calls.iter().map(|calls| calls.count).sum();
-    let began = wait::now();
     let are_up = |hosts: &Hosts| calls_in_state(hosts, survivor) == (talking, 3 * ringing);
-    wait::until("all calls talk or ring", Duration::from_secs(5), || are_up(hosts));
+    wait::until("all calls talk or ring", || are_up(hosts));
     // Let signalling settle, so that any later message is caused by the kill.
-    wait::pass(Duration::from_millis(500));
+    calls[0].await_audio(25);
     // A successor would have to resend anything that is not committed.
     let is_recorded = || hosts.metric(victim, "banyan_proposals_waiting").is_some_and(|it| it == "0");
-    wait::until("all that was said is on record", PATIENCE, is_recorded);
+    wait::until("all that was said is on record", is_recorded);
     if guard_too {
         hosts.kill_guard(victim);
     }
     let killed = wait::now();
     hosts.kill(victim);
-    wait::until("a survivor holds the home", PATIENCE, || {
+    wait::until("a survivor holds the home", || {
         hosts.holder(survivor, home).is_some_and(|holder| holder != victim)
     });
-    wait::pass(Duration::from_millis(1_500));
+    calls[0].await_audio(75);
     let quiet_until = wait::now();
-    assert!(quiet_until < began + RINGS, "the machine is too slow for this test: the calls go on already");
     hosts.run(victim);
     let reports: Vec<(Kind, Report, Report)> = calls.into_iter().map(Calls::finish).collect();
     let frames = capture.finish();
@@ -70,16 +63,20 @@ fn one_kill(hosts: &mut Hosts, victim: u8, guard_too: bool, records: &mut usize)
 
     let address = Hosts::home(home).ip();
     let of_home = |frame: &&Frame| *frame.from.ip() == address;
-    let spoken: Vec<_> = frames.iter().filter(of_home).filter(|it| it.sip.is_some()).collect();
+    // Only the calls' dialogs count: OPTIONS probes of the peers go on meanwhile.
+    let invites =
+        frames.iter().filter(|frame| frame.sip.as_ref().is_some_and(|line| line.starts_with("INVITE")));
+    let dialogs: BTreeSet<_> = invites.map(|frame| &frame.call_id).collect();
+    assert_eq!(dialogs.len(), 2 * placed, "each call has two dialogs");
+    let spoken: Vec<_> =
+        frames.iter().filter(of_home).filter(|frame| dialogs.contains(&frame.call_id)).collect();
     let because: Vec<_> = spoken.iter().filter(|it| it.at >= killed && it.at < quiet_until).collect();
     assert!(because.is_empty(), "{} messages because of the takeover: {:?}", because.len(), because.first());
-    let probe = frames.iter().find(|it| it.sip.as_ref().is_some_and(|it| it.starts_with("OPTIONS")));
-    assert!(probe.is_none(), "a probe could fall into the takeover: {probe:?}");
     assert!(spoken.len() > placed, "the capture hears SIP at all: {} messages", spoken.len());
     let dead = hosts.net.hardware(Hosts::host(victim));
     let first = frames.iter().filter(of_home).find(|it| it.at >= killed && it.hardware != dead);
     let first = first.expect("the survivor relays media").at - killed;
-    let gap = assert_ended(&reports, quiet_until - killed);
+    let gap = assert_ended(&reports);
 
     *records += placed;
     assert_recorded(hosts, survivor, *records);
@@ -93,94 +90,44 @@ fn one_kill(hosts: &mut Hosts, victim: u8, guard_too: bool, records: &mut usize)
 
 #[test]
 fn t20_a_stopped_or_unplugged_holder_is_silent_before_another_speaks() {
-    let hosts = stage(Duration::from_secs(1));
+    let hosts = stage(lane::DETECT);
     let capture = Capture::start(&hosts.net, &["carrier", "pbx"]);
     let stopped = hosts.leader(1);
     let (survivor, home) = (stopped % 3 + 1, hosts.home_of(stopped));
     let calls = Calls::place(&hosts, home, Kind::Talk, 20);
-    let began = wait::now();
-    wait::until("all calls talk", PATIENCE, || calls_in_state(&hosts, survivor) == (20, 0));
+    wait::until("all calls talk", || calls_in_state(&hosts, survivor) == (20, 0));
 
+    calls.await_audio(25);
     hosts.signal(stopped, Signal::STOP);
-    wait::until("another holds the home", PATIENCE, || {
+    wait::until("another holds the home", || {
         hosts.holder(survivor, home).is_some_and(|holder| holder != stopped)
     });
     let holder = hosts.holder(survivor, home).expect("somebody does");
-    wait::pass(Duration::from_millis(700));
+    calls.await_audio(35);
     // It wakes with queues full of media, and with its calls as they were.
     hosts.signal(stopped, Signal::CONT);
     hosts.wait_even();
-    wait::pass(Duration::from_millis(500));
+    calls.await_audio(25);
     let moved_back = hosts.holder(survivor, home);
 
     let unplugged = moved_back.expect("somebody holds it");
     let (host, witness) = (Hosts::host(unplugged), unplugged % 3 + 1);
     hosts.net.plug(host, false);
     let pulled = wait::now();
-    wait::until("another holds the home", PATIENCE, || {
+    wait::until("another holds the home", || {
         hosts.holder(witness, home).is_some_and(|holder| holder != unplugged)
     });
+    calls.await_audio(25);
     // The kernel queues the node's last datagrams while ARP is pending, and would send them on replugging.
-    wait::pass(Duration::from_millis(500).max(ARP_GIVES_UP.saturating_sub(pulled.elapsed())));
+    wait::pass(ARP_GIVES_UP.saturating_sub(pulled.elapsed()));
     hosts.net.plug(host, true);
     hosts.wait_even();
-    assert!(wait::now() < began + TALKS, "the machine is too slow for this test: the calls are over");
     let report = calls.finish();
     let frames = capture.finish();
     println!("node {stopped} stopped, {holder} took over; node {unplugged} unplugged; {:?}", report.1.rtp);
-    assert_ended(&[report], Duration::from_secs(1));
+    assert_ended(&[report]);
     assert_one_sender_at_a_time(&hosts, &frames);
     assert_recorded(&hosts, survivor, 20);
-}
-
-#[test]
-fn t20_a_minority_is_mute_and_after_healing_there_is_one_state() {
-    let hosts = stage(Duration::from_secs(1));
-    let capture = Capture::start(&hosts.net, &["carrier", "pbx"]);
-    let lone = hosts.leader(1);
-    let (other, third) = (lone % 3 + 1, (lone + 1) % 3 + 1);
-    let (home, others_home) = (hosts.home_of(lone), hosts.home_of(other));
-    let calls = Calls::place(&hosts, home, Kind::Talk, 20);
-    wait::until("all calls talk", PATIENCE, || calls_in_state(&hosts, other) == (20, 0));
-
-    // The lone node still reaches the carrier and the PBX.
-    hosts.net.part(Hosts::host(lone), &[Hosts::host(other), Hosts::host(third)]);
-    let parted = wait::now();
-    wait::until("the majority holds the home", PATIENCE, || {
-        hosts.holder(other, home).is_some_and(|holder| holder != lone)
-    });
-    // The majority takes calls and ends them.
-    let more = Calls::place(&hosts, others_home, Kind::Brief, 10).finish();
-    assert_ended(&[more], Duration::ZERO);
-    assert_eq!(hosts.records(other).len(), 10);
-
-    hosts.net.heal();
-    let healed = wait::now();
-    let digests = || [1, 2, 3].map(|node| hosts.metric(node, "banyan_state_digest"));
-    wait::until("all nodes have one state", PATIENCE, || {
-        let all = digests();
-        all.iter().all(|digest| digest.is_some() && *digest == all[0])
-    });
-    println!("one state {} ms after healing", (wait::now() - healed).as_millis());
-    if proving() {
-        assert!(wait::now() - healed < Duration::from_secs(2));
-    }
-    let report = calls.finish();
-    let frames = capture.finish();
-    assert_ended(&[report], Duration::from_secs(1));
-    assert_one_sender_at_a_time(&hosts, &frames);
-    let hardware = hosts.net.hardware(Hosts::host(lone));
-    let floating: BTreeSet<Ipv4Addr> = (1..=3).map(home_address).collect();
-    let last = frames.iter().rfind(|it| {
-        let of_lone = it.hardware == hardware && floating.contains(it.from.ip());
-        of_lone && it.at >= parted && it.at < healed
-    });
-    let last_ms = last.map_or(0, |frame| (frame.at - parted).as_millis());
-    println!("the minority's last packet came {last_ms} ms after the cut; its lease is 500 ms");
-    if proving() {
-        assert!(last_ms <= 550, "{last_ms} ms");
-    }
-    assert_recorded(&hosts, other, 30);
 }
 
 /// The behaviour of a call's two ends.
@@ -210,22 +157,12 @@ impl Kind {
         (Net::at(20 + self.number()), 5080).into()
     }
 
-    /// The callees' behaviour. A caller cancels at any time before its expected answer, so its callee must ring for
-    /// longer; otherwise CANCEL and the 200 would race.
-    fn callees(self) -> Mix {
-        let mix = self.mix();
-        if self == Kind::Cancel { Mix { answer: mix.answer + PATIENCE, ..mix } } else { mix }
-    }
-
     fn mix(self) -> Mix {
-        let talks = Mix { hold: TALKS, ..Mix::default() };
-        let rings = Mix { answer: RINGS, hold: Duration::from_secs(1), ..Mix::default() };
+        let rings = Mix { answer: UNTIL_RELEASED, ..Mix::default() };
         match self {
-            Kind::Talk => talks,
-            Kind::Answer => rings,
-            Kind::Cancel => Mix { cancel: 1.0, cancel_from: RINGS, answer: TALKS, ..rings },
+            Kind::Talk | Kind::Brief => Mix::default(),
+            Kind::Answer | Kind::Cancel => rings,
             Kind::Refuse => Mix { refuse: 1.0, ..rings },
-            Kind::Brief => Mix { hold: Duration::from_secs(1), ..talks },
         }
     }
 }
@@ -234,8 +171,8 @@ impl Kind {
 struct Calls {
     kind: Kind,
     count: usize,
-    callers: JoinHandle<Report>,
-    callees: JoinHandle<Report>,
+    callers: HeldCalls,
+    callees: HeldCalls,
 }
 
 impl Calls {
@@ -250,30 +187,48 @@ impl Calls {
             run: Some(RUN.fetch_add(1, Ordering::Relaxed)),
             ..LoadArgs::new(Hosts::home(home), caller)
         };
-        let callees =
-            LoadArgs { listen: kind.callee(), calls: 0, awaits: calls, mix: kind.callees(), ..both.clone() };
+        let callees = LoadArgs { listen: kind.callee(), calls: 0, awaits: calls, ..both.clone() };
         let callers = LoadArgs { calls, ..both };
         Calls {
             kind,
             count,
-            callees: hosts.net.spawn("pbx", move || run(&callees).expect("callees can listen")),
-            callers: hosts.net.spawn("carrier", move || run(&callers).expect("callers can call")),
+            callees: HeldCalls::start_on(&hosts.net, "pbx", callees),
+            callers: HeldCalls::start_on(&hosts.net, "carrier", callers),
         }
     }
 
+    /// Waits until both ends of each call have received this many further packets.
+    #[track_caller]
+    fn await_audio(&self, packets: u64) {
+        self.callers.await_audio(self.count, packets);
+        self.callees.await_audio(self.count, packets);
+    }
+
+    /// Ends the calls as their kind says. An answered call must still have audio both ways.
     fn finish(self) -> (Kind, Report, Report) {
-        let callers = self.callers.join().expect("the callers go on");
-        (self.kind, callers, self.callees.join().expect("the callees go on"))
+        let callers = match self.kind {
+            Kind::Cancel => self.callers.hang_up(),
+            Kind::Refuse => {
+                self.callees.finish_ringing();
+                self.callers.finish()
+            }
+            Kind::Talk | Kind::Brief | Kind::Answer => {
+                self.callees.finish_ringing();
+                self.callers.await_answered(self.count as u64);
+                self.await_audio(25);
+                self.callers.hang_up()
+            }
+        };
+        (self.kind, callers, self.callees.finish())
     }
 }
 
 fn stage(detect: Duration) -> Hosts {
     let hosts = Hosts::start(detect);
     let carrier = hosts.net.address("carrier");
-    // No OPTIONS probes of the carrier or a PBX: one sent just then would be mistaken for a message caused by the takeover.
     let mut toml = format!(
         "[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{carrier}:5080\"]\nnetworks = [\"{carrier}/32\"]\n\
-         concurrent = 100000\n[gateway.probe]\ninterval = \"0s\"\n"
+         concurrent = 100000\n"
     );
     for kind in Kind::ALL {
         let (number, callee) = (kind.number(), kind.callee());
@@ -285,7 +240,7 @@ fn stage(detect: Duration) -> Hosts {
         toml += &format!(
             "\n[[trunk]]\nname = \"pbx-{number}\"\nprofile = \"generic\"\n[trunk.access]\nnetworks = [\"{ip}/32\"]\n\
              auth = [\"address\"]\n[trunk.limits]\nconcurrent = 100000\nper_minute = 1000000\nper_hour = 1000000\n\
-             [trunk.probe]\ninterval = \"0s\"\n[trunk.media]\nports = \"20000-29999\"\n\
+             [trunk.media]\nports = \"20000-29999\"\n\
              [trunk.delivery]\ntargets = [\"sip:{callee}\"]\n\
              [[number]]\ne164 = \"+3120123456{number}\"\ntrunk = \"pbx-{number}\"\n"
         );
@@ -301,9 +256,8 @@ fn calls_in_state(hosts: &Hosts, node: u8) -> (usize, usize) {
     (count("answered"), count("ringing"))
 }
 
-/// Asserts that every call ended as planned and that audio resumed: no gap lasted until the end of the call, `rest`
-/// after the fault. Returns the longest gap in milliseconds.
-fn assert_ended(reports: &[(Kind, Report, Report)], rest: Duration) -> f64 {
+/// Asserts that every call ended as planned. Returns the longest gap in milliseconds.
+fn assert_ended(reports: &[(Kind, Report, Report)]) -> f64 {
     let mut longest: f64 = 0.0;
     for (kind, callers, callees) in reports {
         let count = callers.placed;
@@ -328,8 +282,6 @@ fn assert_ended(reports: &[(Kind, Report, Report)], rest: Duration) -> f64 {
             }
         }
     }
-    let bound = TALKS.saturating_sub(rest).as_secs_f64() * 1_000.0;
-    assert!(longest < bound, "a call was silent for {longest} ms and never heard again");
     longest
 }
 
@@ -359,7 +311,7 @@ fn assert_one_sender_at_a_time(hosts: &Hosts, frames: &[Frame]) {
 /// One record a call, complete, on this node.
 fn assert_recorded(hosts: &Hosts, node: u8, count: usize) {
     let mut records = Vec::new();
-    let complete = wait::for_some(PATIENCE, || {
+    let complete = wait::for_some(|| {
         records = hosts.records(node);
         (records.len() >= count).then_some(())
     });
@@ -374,12 +326,81 @@ fn home_address(home: u8) -> Ipv4Addr {
 
 /// Each run of calls has a name of its own.
 static RUN: AtomicU32 = AtomicU32::new(7_700);
-/// Ringing time and talk time.
-const RINGS: Duration = Duration::from_secs(9);
-const TALKS: Duration = Duration::from_secs(14);
-const PATIENCE: Duration = Duration::from_secs(30);
 /// The time for which the kernel queues datagrams for an unresponsive neighbour: three ARP requests, a second apart
 /// (`net.ipv4.neigh.*.mcast_solicit` and `retrans_time_ms`).
 const ARP_GIVES_UP: Duration = Duration::from_millis(3_200);
 /// The shortest time that a home is held in these tests.
 const TURN_MIN: Duration = Duration::from_millis(300);
+
+/// The subjects are the times until the old holder is silent, and until audio is back.
+mod timed {
+    use super::*;
+
+    /// Measures the published gaps. Only `cargo xtask prove` runs it.
+    #[test]
+    fn t20_thirty_kills_lose_none_of_four_hundred_calls() {
+        let mut hosts = stage(Duration::from_millis(500));
+        let mut records = 0;
+        let (mut first_ms, mut gaps_ms) = (Vec::new(), Vec::new());
+        for round in 0..30 {
+            // In every fourth round the guard dies with its server, so only a timeout can detect the failure.
+            let (first, gap) = one_kill(&mut hosts, round % 3 + 1, round % 4 == 3, (300, 34), &mut records);
+            first_ms.push(first);
+            gaps_ms.push(gap);
+        }
+        first_ms.sort_by(f64::total_cmp);
+        gaps_ms.sort_by(f64::total_cmp);
+        println!(
+            "kill to the survivor's first packet: {first_ms:.0?} ms; longest audio gaps: {gaps_ms:.0?} ms"
+        );
+    }
+
+    #[test]
+    fn t20_a_minority_is_mute_and_after_healing_there_is_one_state() {
+        let hosts = stage(Duration::from_secs(1));
+        let capture = Capture::start(&hosts.net, &["carrier", "pbx"]);
+        let lone = hosts.leader(1);
+        let (other, third) = (lone % 3 + 1, (lone + 1) % 3 + 1);
+        let (home, others_home) = (hosts.home_of(lone), hosts.home_of(other));
+        let calls = Calls::place(&hosts, home, Kind::Talk, 20);
+        wait::until("all calls talk", || calls_in_state(&hosts, other) == (20, 0));
+
+        calls.await_audio(25);
+        // The lone node still reaches the carrier and the PBX.
+        hosts.net.part(Hosts::host(lone), &[Hosts::host(other), Hosts::host(third)]);
+        let parted = wait::now();
+        wait::until("the majority holds the home", || {
+            hosts.holder(other, home).is_some_and(|holder| holder != lone)
+        });
+        // The majority takes calls and ends them.
+        let more = Calls::place(&hosts, others_home, Kind::Brief, 10).finish();
+        assert_ended(&[more]);
+        assert_recorded(&hosts, other, 10);
+
+        hosts.net.heal();
+        let healed = wait::now();
+        let digests = || [1, 2, 3].map(|node| hosts.metric(node, "banyan_state_digest"));
+        wait::until("all nodes have one state", || {
+            let all = digests();
+            all.iter().all(|digest| digest.is_some() && *digest == all[0])
+        });
+        println!("one state {} ms after healing", (wait::now() - healed).as_millis());
+        if proving() {
+            assert!(wait::now() - healed < Duration::from_secs(2));
+        }
+        let report = calls.finish();
+        let frames = capture.finish();
+        assert_ended(&[report]);
+        assert_one_sender_at_a_time(&hosts, &frames);
+        let hardware = hosts.net.hardware(Hosts::host(lone));
+        let floating: BTreeSet<Ipv4Addr> = (1..=3).map(home_address).collect();
+        let last = frames.iter().rfind(|it| {
+            let of_lone = it.hardware == hardware && floating.contains(it.from.ip());
+            of_lone && it.at >= parted && it.at < healed
+        });
+        let last_ms = last.map_or(0, |frame| (frame.at - parted).as_millis());
+        println!("the minority's last packet came {last_ms} ms after the cut; its lease is 500 ms");
+        assert!(last_ms <= 550, "{last_ms} ms");
+        assert_recorded(&hosts, other, 30);
+    }
+}

@@ -13,13 +13,11 @@ use std::path::Path;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use peer::Mix;
-use peer::load::{LoadArgs, Report, run};
+use peer::load::{LoadArgs, Report};
+use tests::held_calls::HeldCalls;
 use tests::netns::{Hosts, Net};
 use tests::plain_peer::{self, PlainPeer};
-use tests::{length, wait};
-
-const PATIENCE: Duration = Duration::from_secs(30);
+use tests::{lane, length, wait};
 
 const RESOURCES: &str = "
     [[trunk]]
@@ -97,19 +95,25 @@ fn at(text: &str) -> SocketAddr {
     text.parse().expect("an address")
 }
 
-/// The calls in each direction. The audio of 25 takes a quarter of a core, which the suite's other tests don't leave.
+/// The calls in each direction.
 fn calls() -> u64 {
     length(5, 25)
 }
 
-/// Calls from the carrier to the PBX inside.
-fn incoming(net: &Net, hold: Duration) -> [JoinHandle<Report>; 2] {
-    let (mix, to) =
-        (Mix { hold, ..Mix::default() }, LoadArgs::new(at("203.0.113.100:5060"), at("198.51.100.20:5081")));
-    let callers = LoadArgs { rate: 50.0, calls: calls(), media: true, mix, run: Some(1), ..to };
+/// The callers and callees of calls from the carrier to the PBX inside.
+fn incoming(net: &Net) -> [HeldCalls; 2] {
+    let to = LoadArgs::new(at("203.0.113.100:5060"), at("198.51.100.20:5081"));
+    let callers = LoadArgs { rate: 50.0, calls: calls(), media: true, run: Some(1), ..to };
     let callees = LoadArgs { listen: at("10.77.0.4:5080"), calls: 0, awaits: calls(), ..callers.clone() };
-    [("pbx", callees), ("carrier", callers)]
-        .map(|(host, args)| net.spawn(host, move || run(&args).expect("its port is free")))
+    let callees = HeldCalls::start_on(net, "pbx", callees);
+    [HeldCalls::start_on(net, "carrier", callers), callees]
+}
+
+/// Hangs up once each end has received further audio.
+fn hang_up([callers, callees]: [HeldCalls; 2]) -> [Report; 2] {
+    callers.await_audio(calls() as usize, 10);
+    callees.await_audio(calls() as usize, 10);
+    [callers.hang_up(), callees.finish()]
 }
 
 /// Calls from the IPv6 PBX to the carrier.
@@ -129,68 +133,13 @@ fn holder_with(hosts: &Hosts, device: &str, addresses: &[&str]) -> u8 {
         let shown = hosts.net.command(Hosts::host(*node), "ip").args(["address", "show", device]).output();
         shown.is_ok_and(|it| addresses.iter().all(|at| String::from_utf8_lossy(&it.stdout).contains(at)))
     };
-    wait::for_some(PATIENCE, || hosts.holder(1, 1).filter(has_all)).expect("a node has the home's addresses")
-}
-
-#[test]
-fn t20_behind_nat_audio_is_back_long_before_a_slow_hook_ends() {
-    let (net, dir) = (network(), tempfile::tempdir().unwrap());
-    write_hook(&net, dir.path());
-    let detect = length(Duration::from_secs(1), Duration::from_millis(500));
-    let home = format!(
-        "address = '10.77.0.100/32'
-        advertise = '203.0.113.100'
-        local_networks = ['10.77.0.0/24']
-        hook = '{}/hook'
-        [[interface]]
-        name = 'six'
-        home = 'home-1'
-        listen = ['udp://[2001:db8:77::100]:5060']",
-        dir.path().display()
-    );
-    let mut hosts = Hosts::start_on(net, detect, |_, node| node_file(node, detect, &home));
-    hosts.apply(RESOURCES);
-    let victim = holder_with(&hosts, "eth0", &["10.77.0.100", "77::100"]);
-    let survivor = victim % 3 + 1;
-
-    let hold = Duration::from_secs(22);
-    let (incoming, outgoing) = (incoming(&hosts.net, hold), outgoing(&hosts.net, hold));
-    let answered = || {
-        hosts
-            .items(survivor, "calls")
-            .unwrap_or_default()
-            .iter()
-            .filter(|it| it["state"] == "answered")
-            .count()
-    };
-    wait::until("all calls are answered", PATIENCE, || answered() as u64 == 2 * calls());
-    wait::pass(Duration::from_secs(1));
-    fs::write(dir.path().join("delay"), "15").unwrap();
-    hosts.kill(victim);
-
-    let incoming = incoming.map(|end| end.join().unwrap()).map(|it| {
-        assert!(it.is_good() && it.rtp.foreign == 0, "{it:?}");
-        (it.rtp.received, it.rtp.longest_gap_ms)
-    });
-    let outgoing = outgoing.map(|end| end.join().unwrap()).map(|it| {
-        assert_eq!(it.completed, calls(), "{it:?}");
-        (it.received, it.longest_gap.as_secs_f64() * 1_000.0)
-    });
-    for (received, gap_ms) in incoming.into_iter().chain(outgoing) {
-        println!("{received} packets, longest gap {gap_ms:.0} ms");
-        // Each end is sent 50 packets a second. Without the re-INVITE a third of them would arrive.
-        assert!(received > calls() * 50 * hold.as_secs() * 2 / 3 && gap_ms < length(6_000.0, 2_000.0));
-    }
-    wait::until("each call has its record", PATIENCE, || hosts.records(survivor).len() as u64 == 2 * calls());
-    let moved =
-        |record: &tests::record::Record| record.0["events"].to_string().contains("moved-to-node-address");
-    assert!(hosts.records(survivor).iter().all(moved));
+    wait::for_some(|| hosts.holder(1, 1).filter(has_all)).expect("a node has the home's addresses")
 }
 
 /// The carrier reaches only the public addresses, and the PBX only the private ones.
 #[test]
 fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
-    let (net, detect) = (network(), Duration::from_secs(2));
+    let (net, detect) = (network(), lane::DETECT);
     net.sh("router", "nft add rule ip nat inbound ip daddr 203.0.113.101 dnat to 10.77.0.101");
     net.sh("router", "nft add rule ip nat outbound ip saddr 10.77.0.101 snat to 203.0.113.101");
     (1..=3).for_each(|node| {
@@ -213,7 +162,7 @@ fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
         holder_with(&hosts, "other", &["172.16.0.100"]),
         holder_with(&hosts, "eth0", &["10.77.0.100", "10.77.0.101"])
     );
-    for report in incoming(&hosts.net, Duration::from_secs(1)).map(|end| end.join().unwrap()) {
+    for report in hang_up(incoming(&hosts.net)) {
         assert!(report.is_good() && report.rtp.received > calls() * 10, "{report:?}");
     }
     let doctor = hosts.ask(1, "/v1/doctor/inside").unwrap();
@@ -221,5 +170,65 @@ fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
         ["203.0.113.1:5060", "203.0.113.2:5060", "203.0.113.3:5060", "203.0.113.100:5060", "203.0.113.101"]
     {
         assert!(doctor.contains(address), "{address} is missing: {doctor}");
+    }
+}
+
+/// The subject is the published bound of the audio gap.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn t20_behind_nat_audio_is_back_long_before_a_slow_hook_ends() {
+        let (net, dir) = (network(), tempfile::tempdir().unwrap());
+        write_hook(&net, dir.path());
+        let detect = Duration::from_millis(500);
+        let home = format!(
+            "address = '10.77.0.100/32'
+            advertise = '203.0.113.100'
+            local_networks = ['10.77.0.0/24']
+            hook = '{}/hook'
+            [[interface]]
+            name = 'six'
+            home = 'home-1'
+            listen = ['udp://[2001:db8:77::100]:5060']",
+            dir.path().display()
+        );
+        let mut hosts = Hosts::start_on(net, detect, |_, node| node_file(node, detect, &home));
+        hosts.apply(RESOURCES);
+        let victim = holder_with(&hosts, "eth0", &["10.77.0.100", "77::100"]);
+        let survivor = victim % 3 + 1;
+
+        let hold = Duration::from_secs(22);
+        let (incoming, outgoing) = (incoming(&hosts.net), outgoing(&hosts.net, hold));
+        let answered = || {
+            hosts
+                .items(survivor, "calls")
+                .unwrap_or_default()
+                .iter()
+                .filter(|it| it["state"] == "answered")
+                .count()
+        };
+        wait::until("all calls are answered", || answered() as u64 == 2 * calls());
+        wait::pass(Duration::from_secs(1));
+        fs::write(dir.path().join("delay"), "15").unwrap();
+        hosts.kill(victim);
+
+        let outgoing = outgoing.map(|end| end.join().unwrap()).map(|it| {
+            assert_eq!(it.completed, calls(), "{it:?}");
+            (it.received, it.longest_gap.as_secs_f64() * 1_000.0)
+        });
+        let incoming = hang_up(incoming).map(|report| {
+            assert!(report.is_good() && report.rtp.foreign == 0, "{report:?}");
+            (report.rtp.received, report.rtp.longest_gap_ms)
+        });
+        for (received, gap_ms) in incoming.into_iter().chain(outgoing) {
+            println!("{received} packets, longest gap {gap_ms:.0} ms");
+            // Each end is sent 50 packets a second. Without the re-INVITE a third of them would arrive.
+            assert!(received > calls() * 50 * hold.as_secs() * 2 / 3 && gap_ms < 2_000.0);
+        }
+        wait::until("each call has its record", || hosts.records(survivor).len() as u64 == 2 * calls());
+        let moved =
+            |record: &tests::record::Record| record.0["events"].to_string().contains("moved-to-node-address");
+        assert!(hosts.records(survivor).iter().all(moved));
     }
 }

@@ -5,18 +5,20 @@
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::time::Duration;
 
-use peer::load::{LoadArgs, run};
+use peer::load::LoadArgs;
 use tempfile::TempDir;
+use tests::held_calls::HeldCalls;
 use tests::netns::Net;
-use tests::{node, source, wait};
+use tests::{lane, node, source, wait};
 
 const MACHINES: [&str; 3] = ["machine-1", "machine-2", "machine-3"];
 
+/// It adds the settings for a busy machine to the page's node file.
 const SYSTEMCTL: &str = r#"
 case $* in *restart*) ;; *) exit 0 ;; esac
-banyan server --config $HOME/etc/banyan/node.toml > $HOME/log 2>&1 &
+{ sed "/^\[cluster]/a detect = '$DETECT'" $HOME/etc/banyan/node.toml; echo "$OVERLOAD"; } > $HOME/etc/banyan/running.toml
+banyan server --config $HOME/etc/banyan/running.toml > $HOME/log 2>&1 &
 case $* in *--no-block*) exit 0 ;; esac
 until curl --fail --silent http://$NET.1$ID:8080/readyz; do sleep 0.2; done"#;
 
@@ -39,7 +41,7 @@ impl Site {
         }
         net.renumber("carrier", "198.51.100.20/24", &route("198.51.100"));
         net.renumber("pbx", "198.51.100.30/24", &route("198.51.100"));
-        let site = Site { net, dir: tempfile::tempdir().expect("a directory"), exports: Default::default() };
+        let site = Site { net, dir: lane::node_dir(), exports: Default::default() };
         site.write_programs();
         site
     }
@@ -95,11 +97,12 @@ impl Site {
     fn call(&self, block: &str) -> String {
         let at = "198.51.100.20:5060".parse().expect("an address");
         let args = LoadArgs { calls: 0, awaits: 1, ..LoadArgs::new(at, at) };
-        let carrier = self.net.spawn("carrier", move || run(&args).expect("its port is free"));
+        let carrier = HeldCalls::start_on(&self.net, "carrier", args);
         let printed = self.sh("pbx", 0, block);
-        assert!(carrier.join().expect("it ends").is_good());
-        // A record is written within 250 ms.
-        wait::pass(Duration::from_secs(1));
+        assert!(carrier.finish().is_good());
+        for (at, machine) in MACHINES.into_iter().enumerate() {
+            self.sh(machine, at, "until banyan get cdrs -o json | grep -q sip_status; do sleep 0.5; done");
+        }
         printed
     }
 
@@ -115,10 +118,15 @@ impl Site {
         let script = script.replace("/usr/lib/banyan/hooks", &hooks.to_string_lossy());
         let path = format!("{}/bin:{}", self.dir.path().display(), std::env::var("PATH").unwrap_or_default());
         let mut shell = self.net.command(host, "timeout");
-        shell.args(["--foreground", "60", "sh", "-ec", &script]).current_dir(&home).env_clear();
+        shell
+            .args(["--foreground", &wait::DEADLINE.as_secs().to_string(), "sh", "-ec", &script])
+            .current_dir(&home)
+            .env_clear();
         shell
             .env("PATH", path)
             .env("HOME", &home)
+            .env("DETECT", format!("{}ms", lane::DETECT.as_millis()))
+            .env("OVERLOAD", lane::overload_table())
             .env("BANYAN_HOOKS_CONF", home.join("etc/banyan/hooks.conf"));
         let output = shell.output().expect("there is a shell");
         let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

@@ -2,55 +2,36 @@
 //! are muted or continue according to `on_quorum_loss`. Service resumes when the other nodes return.
 
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::thread;
 use std::time::Duration;
 
-use peer::Mix;
-use peer::load::{LoadArgs, Progress, Report, run_with};
+use peer::load::{LoadArgs, Report};
+use tests::held_calls::HeldCalls;
 use tests::orders::{NUMBER, office};
 use tests::trio::{Setup, Trio};
-use tests::wait;
-
-const DETECT: Duration = Duration::from_secs(1);
-/// Longer than the time allowed for an election, after which new calls are refused.
-const CUT_OFF: Duration = Duration::from_secs(6);
-const HOLD: Duration = Duration::from_secs(14);
+use tests::{lane, wait};
 
 /// Without a quorum the response is 503 with Retry-After 2 to 10. Media is muted (I-33).
 #[test]
 fn t20_without_a_majority_a_node_refuses_new_calls_and_its_media_is_mute() {
-    let report = one_call_through_a_cut(false);
+    let report = one_call_through_a_cut(false, lane::DETECT);
     assert!(report.rtp.longest_gap_ms > 3_000.0, "the call fell silent: {:?}", report.rtp);
 }
 
-/// Control: no other node can take over the node's own address, so its calls may continue.
-#[test]
-fn t20_without_a_majority_kept_calls_of_a_nodes_own_address_go_on() {
-    let report = one_call_through_a_cut(true);
-    assert!(report.rtp.longest_gap_ms < 2_000.0, "the call went on: {:?}", report.rtp);
-}
-
 /// A call with audio at a node's own address, while the two others are gone for a while.
-fn one_call_through_a_cut(keeps: bool) -> Report {
-    let mut trio = Trio::start(&Setup { detect: DETECT, keeps, ..Setup::default() }, office);
+fn one_call_through_a_cut(keeps: bool, detect: Duration) -> Report {
+    let mut trio = Trio::start(&Setup { detect, keeps, ..Setup::default() }, office);
     let alone = 1;
     let own = trio.node(alone).sip();
     let pbx = trio.pbx();
-    let progress = Arc::new(Progress::default());
     let args = LoadArgs {
         calls: 1,
         to: NUMBER.to_owned(),
         from: NUMBER.to_owned(),
         media: true,
-        mix: Mix { hold: HOLD, ..Mix::default() },
         ..LoadArgs::new(own, pbx)
     };
-    let watched = progress.clone();
-    let load = thread::spawn(move || run_with(&args, &watched));
-    let patience = Duration::from_secs(20);
-    wait::until("the call is up", patience, || progress.answered.load(Ordering::Relaxed) == 1);
+    let call = HeldCalls::answered(args);
+    call.await_audio(2, 25);
     let stranger = SocketAddr::new(pbx.ip(), 5999);
     let held = (1..=3).find(|home| trio.holder(trio.node(alone), *home) == Some(alone));
     let floating = trio.home(held.expect("each node holds a home"));
@@ -58,9 +39,10 @@ fn one_call_through_a_cut(keeps: bool) -> Report {
     for id in [2, 3] {
         trio.node_mut(id).kill();
     }
-    wait::pass(CUT_OFF);
+    // New calls are refused after the time that is allowed for an election.
+    wait::pass(detect * 5);
     assert!(!trio.node(alone).ready());
-    let answer = first_answer(stranger, own, "cut-own").expect("its own address says something");
+    let answer = wait::for_some(|| first_answer(stranger, own, "cut-own")).expect("its own address responds");
     assert!(answer.starts_with("SIP/2.0 503 "), "{answer}");
     let retry = answer.lines().find_map(|line| line.strip_prefix("Retry-After: "));
     let retry: u32 = retry.and_then(|text| text.trim().parse().ok()).expect("Retry-After");
@@ -74,8 +56,9 @@ fn one_call_through_a_cut(keeps: bool) -> Report {
     for id in [2, 3] {
         trio.node_mut(id).start();
     }
-    wait::until("a majority is back", patience, || trio.node(alone).ready());
-    let report = load.join().expect("the load ends").expect("the load can be made");
+    wait::until("a majority is back", || trio.node(alone).ready());
+    call.await_audio(2, 25);
+    let report = call.hang_up();
     assert_eq!((report.answered, report.completed), (1, 1), "{report:?}");
     let records = trio.settle(1);
     assert_eq!(records.iter().filter(|record| record.answered()).count(), 1, "{records:?}");
@@ -96,4 +79,16 @@ fn first_answer(from: SocketAddr, to: SocketAddr, name: &str) -> Option<String> 
     let mut buffer = [0; 4_096];
     let length = socket.recv(&mut buffer).ok()?;
     Some(String::from_utf8_lossy(buffer.get(..length)?).into_owned())
+}
+
+/// The subject is the longest gap in the audio.
+mod timed {
+    use super::*;
+
+    /// Control: no other node can take over the node's own address, so its calls may continue.
+    #[test]
+    fn t20_without_a_majority_kept_calls_of_a_nodes_own_address_go_on() {
+        let report = one_call_through_a_cut(true, Duration::from_secs(1));
+        assert!(report.rtp.longest_gap_ms < 2_000.0, "the call went on: {:?}", report.rtp);
+    }
 }

@@ -1,7 +1,5 @@
 //! A home goes to a node in its own region.
 
-use std::time::Duration;
-
 use tests::orders::office;
 use tests::trio::{Setup, Trio};
 use tests::wait;
@@ -19,7 +17,7 @@ fn t20_a_home_goes_to_the_node_of_its_region() {
         |_, file| regions.iter().fold(file, |file, (name, region)| stands(file, name, region)),
         office,
     );
-    wait::until("each home is in its region", Duration::from_secs(30), || {
+    wait::until("each home is in its region", || {
         [1, 2].map(|home| trio.holder(trio.node(3), home)) == [Some(2), Some(1)]
     });
     trio.assert_no_panic();

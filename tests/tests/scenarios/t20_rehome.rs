@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tests::node::binary;
 use tests::resources::FAR_NUMBER;
-use tests::sipp::{Running, Sipp, Transport};
+use tests::sipp::{HELD_CALLER, Running, Sipp, Transport};
 use tests::trio::{Setup, Trio};
 use tests::{length, wait};
 
@@ -16,7 +16,7 @@ fn three(reinvite: &str) -> Trio {
 }
 
 fn three_with(resources: impl FnOnce(&Trio) -> String) -> Trio {
-    let setup = Setup { homes: 0, detect: Duration::from_secs(2), ..Setup::default() };
+    let setup = Setup { homes: 0, ..Setup::default() };
     let mut trio = Trio::start(&setup, resources);
     // A node with other media ports: a call that moves there needs others.
     let node = trio.node(3);
@@ -64,7 +64,7 @@ fn callees(trio: &Trio, scenario: &str, last: u8) -> Running {
 /// Calls to the first node.
 fn callers(trio: &Trio, scenario: &str, last: u8, number: &str) -> Running {
     Sipp::caller(trio.node(2).dir(), scenario, trio.peer(last), trio.node(1).sip(), Transport::Udp)
-        .load(50, calls(), Duration::from_secs(6), number)
+        .load(50, calls(), Duration::ZERO, number)
         .start()
 }
 
@@ -76,10 +76,10 @@ fn sum(trio: &Trio, metric: &str) -> f64 {
 /// Waits until `calls` calls were answered, and all their ACKs are recorded.
 fn await_up(trio: &Trio, calls: u32) {
     let up = || sum(trio, "banyan_calls_answered_total") >= f64::from(calls);
-    wait::until("the calls are up", PATIENCE, up);
+    wait::until("the calls are up", up);
     wait::pass(Duration::from_millis(500));
     let recorded = || trio.node(1).metric("banyan_proposals_waiting") == Some(0.0);
-    wait::until("their ACKs are recorded", PATIENCE, recorded);
+    wait::until("their ACKs are recorded", recorded);
 }
 
 /// Waits until `calls` calls are up at the first node, and kills it.
@@ -100,7 +100,6 @@ fn calls() -> u32 {
 }
 
 const NEAR_NUMBER: &str = "+31301111111";
-const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
 fn t20_answered_calls_of_a_dead_nodes_own_address_go_on_at_the_others() {
@@ -111,13 +110,13 @@ fn t20_answered_calls_of_a_dead_nodes_own_address_go_on_at_the_others() {
     let mut quiet_callers = callers(&trio, "rehomed_caller_passive", OFFICE_B, NEAR_NUMBER);
     kill_amid(&mut trio, 2 * calls());
     let moved = |trio: &Trio| sum(trio, "banyan_rehomed_calls_total") >= f64::from(2 * calls());
-    wait::until("the peers know", PATIENCE, || moved(&trio));
+    wait::until("the peers know", || moved(&trio));
     // The node returns; its former calls do not move back.
     trio.node_mut(1).start();
 
     // Each side in turn is moved, holds, refreshes, resumes and hangs up.
     for callers in [&mut busy_callers, &mut quiet_callers] {
-        let counts = callers.finish(Duration::from_secs(60));
+        let counts = callers.finish();
         assert_eq!((counts.successful, counts.failed), (u64::from(calls()), 0), "{}", callers.errors());
     }
     for callees in [&mut quiet_callees, &mut busy_callees] {
@@ -133,7 +132,7 @@ fn t20_answered_calls_of_a_dead_nodes_own_address_go_on_at_the_others() {
         assert_eq!(record.text("reason"), "BYE", "{}", record.0);
     }
     let free = || trio.running().all(|node| node.metric("banyan_cluster_slots") == Some(0.0));
-    wait::until("no slot is held", PATIENCE, free);
+    wait::until("no slot is held", free);
     trio.assert_no_panic();
 }
 
@@ -143,15 +142,16 @@ fn t20_answered_calls_of_a_dead_nodes_own_address_go_on_at_the_others() {
 fn t20_parties_that_forbid_re_invites_are_not_asked_and_are_heard_by_the_returned_node() {
     let mut trio = three("never");
     let mut callees = callees(&trio, "callee", CARRIER_A);
-    let mut callers = callers(&trio, "caller", OFFICE_A, FAR_NUMBER);
+    let mut callers = callers(&trio, HELD_CALLER, OFFICE_A, FAR_NUMBER);
     kill_amid(&mut trio, calls());
     let told = || sum(&trio, "banyan_rehome_failures_total") >= f64::from(2 * calls());
-    wait::until("the calls are adopted", PATIENCE, told);
+    wait::until("the calls are adopted", told);
     assert_eq!(sum(&trio, "banyan_calls"), f64::from(calls()));
     trio.node_mut(1).start();
 
+    callers.release();
     // SIPp aborts a call at a message that its scenario does not know: a re-INVITE, for instance.
-    let counts = callers.finish(Duration::from_secs(60));
+    let counts = callers.finish();
     assert_eq!((counts.successful, counts.failed), (u64::from(calls()), 0), "{}", callers.errors());
     let ended = callers.logged().iter().filter(|line| line.contains("ended")).count();
     assert_eq!(ended, calls() as usize, "each BYE got its 200");
@@ -178,19 +178,19 @@ fn t20_a_drained_node_hands_its_calls_over_and_takes_new_ones_when_resumed() {
     assert!(trio.node(2).banyan(["node", "drain", "1"]).status.success());
     assert_eq!(trio.node(1).metric("banyan_calls"), Some(0.0));
 
-    let counts = callers.finish(Duration::from_secs(60));
+    let counts = callers.finish();
     assert_eq!((counts.successful, counts.failed), (u64::from(calls()), 0), "{}", callers.errors());
     let counts = callees.stop();
     assert_eq!((counts.successful, counts.failed), (u64::from(calls()), 0), "{}", callees.errors());
     assert_eq!(sum(&trio, "banyan_rehomed_calls_total"), f64::from(calls()));
 
     assert!(trio.node(2).banyan(["node", "resume", "1"]).status.success());
-    wait::until("it is ready again", PATIENCE, || trio.node(1).ready());
+    wait::until("it is ready again", || trio.node(1).ready());
     let mut callees = self::callees(&trio, "rehomed_callee_passive", CARRIER_A);
     let mut callers = self::callers(&trio, "rehomed_caller_active", OFFICE_A, FAR_NUMBER);
     await_up(&trio, 2 * calls());
     assert!(trio.node_mut(1).stop().success());
-    let counts = callers.finish(Duration::from_secs(60));
+    let counts = callers.finish();
     assert_eq!((counts.successful, counts.failed), (u64::from(calls()), 0), "{}", callers.errors());
     callees.stop();
     let records = trio.settle(2 * calls() as usize);
@@ -209,12 +209,12 @@ fn t20_a_node_whose_time_to_stop_is_up_ends_what_rings_and_hands_over_what_talks
     let _ringing = callees(&trio, "ringing_callee", CARRIER_A);
     let _talking = callees(&trio, "rehomed_callee_active", CARRIER_B);
     let _waiting = callers(&trio, "ringing_caller", OFFICE_A, FAR_NUMBER);
-    wait::until("they ring", PATIENCE, || trio.node(1).metric("banyan_calls") == Some(f64::from(calls())));
+    wait::until("they ring", || trio.node(1).metric("banyan_calls") == Some(f64::from(calls())));
     let mut callers = callers(&trio, "rehomed_caller_passive", OFFICE_B, NEAR_NUMBER);
     await_up(&trio, calls());
     assert!(trio.node_mut(1).stop().success());
 
-    let counts = callers.finish(Duration::from_secs(60));
+    let counts = callers.finish();
     assert_eq!((counts.successful, counts.failed), (u64::from(calls()), 0), "{}", callers.errors());
     for record in trio.settle(2 * calls() as usize) {
         assert_eq!(
@@ -231,12 +231,13 @@ fn t20_a_node_whose_time_to_stop_is_up_ends_what_rings_and_hands_over_what_talks
 fn t20_a_drained_node_keeps_the_calls_of_parties_that_forbid_re_invites() {
     let trio = three("never");
     let mut callees = callees(&trio, "callee", CARRIER_A);
-    let mut callers = callers(&trio, "caller", OFFICE_A, FAR_NUMBER);
+    let mut callers = callers(&trio, HELD_CALLER, OFFICE_A, FAR_NUMBER);
     await_up(&trio, calls());
     let drained = trio.node(2).banyan(["node", "drain", "1", "--timeout", "2"]);
     assert_eq!(drained.status.code(), Some(1), "it still has calls");
     assert_eq!(trio.node(1).metric("banyan_calls"), Some(f64::from(calls())));
-    let counts = callers.finish(Duration::from_secs(60));
+    callers.release();
+    let counts = callers.finish();
     assert_eq!((counts.successful, counts.failed), (u64::from(calls()), 0), "{}", callers.errors());
     callees.stop();
     assert!(trio.node(2).banyan(["node", "drain", "1"]).status.success());
@@ -265,12 +266,14 @@ fn t20_ringing_calls_of_a_dead_nodes_own_address_ring_elsewhere_or_end() {
     let mut lucky = callers(&trio, "ringing_caller", OFFICE_A, FAR_NUMBER);
     let mut others = callers(&trio, "ringing_caller", OFFICE_B, NEAR_NUMBER);
     let rings = |running: &Running| running.logged().iter().filter(|line| line.contains("rings")).count();
-    wait::until("they ring", PATIENCE, || rings(&lucky) + rings(&others) == 2 * calls() as usize);
-    wait::pass(Duration::from_millis(200));
+    wait::until("they ring", || rings(&lucky) + rings(&others) == 2 * calls() as usize);
+    wait::until("the early dialogs are committed", || {
+        trio.node(1).metric("banyan_proposals_waiting") == Some(0.0)
+    });
     trio.node_mut(1).kill();
 
     for (callers, word) in [(&mut lucky, "ended"), (&mut others, "refused")] {
-        let counts = callers.finish(Duration::from_secs(60));
+        let counts = callers.finish();
         assert_eq!((counts.successful, counts.failed), (u64::from(calls()), 0), "{}", callers.errors());
         let logged = callers.logged().iter().filter(|line| line.contains(word)).count();
         assert_eq!(logged, calls() as usize, "{word}");

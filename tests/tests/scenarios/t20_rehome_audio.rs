@@ -1,8 +1,6 @@
 //! Third-party softphones survive the loss of their call's node and its address: two-way audio resumes after each has
 //! received its re-INVITE, and they hang up normally.
 
-use std::time::Duration;
-
 use tests::baresip::Telephone;
 use tests::sipp::Transport;
 use tests::trio::{Setup, Trio};
@@ -15,33 +13,26 @@ const CALLEE_HERTZ: f64 = 1_100.0;
 #[test]
 fn t20_telephones_hear_each_other_again_when_their_node_is_dead() {
     let calls = length(2_u16, 10);
-    let setup = Setup { homes: 0, detect: Duration::from_secs(2), ..Setup::default() };
+    let setup = Setup { homes: 0, ..Setup::default() };
     let mut trio = Trio::start(&setup, |_| house(calls));
     let dir = trio.node(2).dir().to_owned();
     let mut pairs: Vec<(Telephone, Telephone)> = (0..calls).map(|pair| telephones(&dir, pair)).collect();
-    let begun = wait::now();
     for (pair, (caller, callee)) in (0..calls).zip(&mut pairs) {
         callee.start();
-        caller.call(&number(pair), &trio.node(1).sip().to_string(), 120);
+        caller.call(&number(pair), &trio.node(1).sip().to_string());
     }
     let sum = |trio: &Trio, metric| trio.running().filter_map(|node| node.metric(metric)).sum::<f64>();
-    wait::until("the calls are up", PATIENCE, || {
-        sum(&trio, "banyan_calls_answered_total") >= f64::from(calls)
-    });
-    let set_up = begun.elapsed();
-    wait::pass(Duration::from_secs(2));
+    wait::until("the calls are up", || sum(&trio, "banyan_calls_answered_total") >= f64::from(calls));
+    await_audio(&pairs);
     trio.node_mut(1).kill();
-    // An upper bound on the audio received so far.
-    let before = usize::try_from(begun.elapsed().as_millis() / 100).unwrap_or(usize::MAX);
-    wait::until("the peers know", PATIENCE, || sum(&trio, "banyan_rehomed_calls_total") >= f64::from(calls));
-    // The bound includes the set-up, during which there may have been no audio.
-    wait::pass(set_up + Duration::from_secs(3));
+    wait::until("the peers know", || sum(&trio, "banyan_rehomed_calls_total") >= f64::from(calls));
+    await_audio(&pairs);
 
     // Half of the calls are ended by the caller, half by the callee.
     for (pair, (caller, callee)) in pairs.iter_mut().enumerate() {
         let (first, second) = if pair % 2 == 0 { (caller, callee) } else { (callee, caller) };
         first.stop();
-        wait::pass(Duration::from_millis(300));
+        second.await_hangup();
         second.stop();
     }
     let records = trio.settle(usize::from(calls));
@@ -50,13 +41,16 @@ fn t20_telephones_hear_each_other_again_when_their_node_is_dead() {
         assert!(record.answered() && record.text("reason") == "BYE", "{}", record.0);
         assert!(record.0["events"].to_string().contains("\"rehomed\""), "{}", record.0);
     }
-    for (caller, callee) in &pairs {
-        for (telephone, hertz) in [(caller, CALLEE_HERTZ), (callee, CALLER_HERTZ)] {
-            let heard = telephone.tenths_heard(hertz);
-            assert!(heard >= before + 15, "{heard} tenths, {before} at most before\n{}", telephone.words());
-        }
-    }
     trio.assert_no_panic();
+}
+
+/// Waits until each telephone has received a further two seconds of the other's tone.
+fn await_audio(pairs: &[(Telephone, Telephone)]) {
+    let ends = pairs.iter().flat_map(|(caller, callee)| [(caller, CALLEE_HERTZ), (callee, CALLER_HERTZ)]);
+    let before: Vec<usize> = ends.clone().map(|(telephone, hertz)| telephone.tenths_heard(hertz)).collect();
+    for ((telephone, hertz), before) in ends.zip(before) {
+        telephone.await_tone(hertz, before + 20);
+    }
 }
 
 fn telephones(dir: &std::path::Path, pair: u16) -> (Telephone, Telephone) {
@@ -89,5 +83,3 @@ fn house(calls: u16) -> String {
         number(0)
     )
 }
-
-const PATIENCE: Duration = Duration::from_secs(30);

@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::net::UdpSocket;
-use std::time::Duration;
 
 use tests::hooks::{Machine, shipped};
 use tests::netns::Net;
@@ -11,7 +10,6 @@ use tests::process::Process;
 use tests::{source, wait};
 
 const ADDRESS: &str = "192.0.2.10";
-const PATIENCE: Duration = Duration::from_secs(30);
 const AWS: &str = "AWS_REGION=eu-west-1\nAWS_ENI=eni-1\n";
 
 /// Adds the address twice and deletes it twice. Returns the calls of the first `add`; no `del` may call the cloud.
@@ -79,7 +77,7 @@ fn t20_an_elastic_ip_is_translated_to_its_private_address_and_back() {
     Machine::new(&net, "peer", "").sh("ip route add 10.77.0.50 via 10.77.0.1");
     let [home, peer] = [("a", "192.0.2.10:5060"), ("peer", "10.77.0.2:5060")].map(|(host, at)| {
         let socket = net.on(host, || UdpSocket::bind(at)).expect("it is bound");
-        socket.set_read_timeout(Some(PATIENCE)).expect("a time limit");
+        socket.set_read_timeout(Some(wait::DEADLINE)).expect("a time limit");
         socket
     });
     let mut buffer = [7; 3_000];
@@ -163,11 +161,11 @@ fn t20_the_hook_of_a_killed_server_stops_and_releases_the_address() {
     let mut command = machine.command(tests::node::binary());
     command.args(["server", "--config", "node.toml"]);
     let mut server = Process::start(&mut command, &machine.dir().join("log")).expect("it starts");
-    wait::until("the client is called", PATIENCE, || machine.dir().join("begun").exists());
+    wait::until("the client is called", || machine.dir().join("begun").exists());
     assert!(machine.has(ADDRESS));
     server.kill();
-    wait::until("the client is stopped", PATIENCE, || machine.dir().join("stopped").exists());
-    wait::until("the address is gone", PATIENCE, || !machine.has(ADDRESS));
+    wait::until("the client is stopped", || machine.dir().join("stopped").exists());
+    wait::until("the address is gone", || !machine.has(ADDRESS));
 }
 
 #[test]

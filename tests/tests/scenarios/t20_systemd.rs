@@ -15,7 +15,7 @@ fn t20_a_service_manager_hears_that_a_node_is_ready_lives_and_stops() {
     let mut node = Node::new();
     let path = node.dir().join("notify");
     let manager = UnixDatagram::bind(&path).expect("a socket");
-    manager.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket can wait");
+    manager.set_read_timeout(Some(wait::DEADLINE)).expect("a socket can wait");
     let hear = || {
         let mut buffer = [0; 256];
         let length = manager.recv(&mut buffer).ok()?;
@@ -35,8 +35,7 @@ fn t20_a_service_manager_hears_that_a_node_is_ready_lives_and_stops() {
 
     // A process that stands still is silent.
     let process = node.process().expect("it runs");
-    process.signal(Signal::STOP);
-    wait::pass(Duration::from_millis(100));
+    process.pause();
     manager.set_nonblocking(true).expect("a socket need not wait");
     while hear().is_some() {}
     wait::pass(Duration::from_millis(1_000));

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use tempfile::TempDir;
 use tests::node::Node;
@@ -10,12 +9,8 @@ use tests::orders::{Load, office, office_at};
 use tests::trio::{Setup, Trio};
 use tests::{http, wait};
 
-/// Nothing here asserts a time: a busy machine is no dead node.
-const DETECT: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(30);
-
 fn trio() -> Trio {
-    Trio::start(&Setup { detect: DETECT, ..Setup::default() }, office)
+    Trio::start(&Setup::default(), office)
 }
 
 /// The body of `/readyz` while a node is not ready.
@@ -34,7 +29,7 @@ fn assert_calls(cluster: &Trio, through: u8) {
 #[track_caller]
 fn replace(cluster: &mut Trio, lost: u8, at: u8, new: u8) {
     cluster.node_mut(lost).kill();
-    wait::until("it is held dead", PATIENCE, || cluster.row(at, lost)["state"] == "dead");
+    wait::until("it is held dead", || cluster.row(at, lost)["state"] == "dead");
     cluster.ordered(at, &["remove", &lost.to_string(), "--force"]);
     cluster.add(new, false).spawn();
     let place = cluster.link(new);
@@ -43,14 +38,14 @@ fn replace(cluster: &mut Trio, lost: u8, at: u8, new: u8) {
     cluster.node_mut(new).wait_ready();
     let other = cluster.running().map(Node::id).find(|id| *id != at && *id != new).expect("three run");
     cluster.node_mut(other).kill();
-    wait::until("there is a majority", PATIENCE, || cluster.order(new, &["status"]).0 == 0);
+    wait::until("there is a majority", || cluster.order(new, &["status"]).0 == 0);
     assert_calls(cluster, new);
     cluster.assert_no_panic();
 }
 
 /// The exit code of a node that exits by itself, and the end of its log.
 fn ended(node: &mut Node) -> (Option<i32>, String) {
-    let status = node.wait_end(PATIENCE);
+    let status = node.wait_end();
     (status.and_then(|status| status.code()), node.log_tail())
 }
 
@@ -73,7 +68,7 @@ fn t21_an_empty_disk_makes_no_majority_that_forgets_a_change() {
     fs::remove_dir_all(cluster.node(2).data_dir()).expect("its disk is lost");
     cluster.node_mut(2).spawn();
     cluster.node_mut(3).spawn();
-    wait::until("the empty one knows what it is", PATIENCE, || {
+    wait::until("the empty one knows what it is", || {
         waits_for(cluster.node(2)).contains("the id 2 was used")
     });
     assert!(!cluster.node(3).ready(), "they are no majority");
@@ -96,7 +91,7 @@ fn t21_an_older_copy_of_a_disk_is_refused_and_stays_refused() {
     copy_of(&disk, &copy);
     cluster.node_mut(3).start();
     cluster.node(1).apply(&(office(&cluster) + "[[tenant]]\nname = \"late\"\n"));
-    wait::until("it has the change", PATIENCE, || cluster.node(3).get("tenants", &[]).len() == 2);
+    wait::until("it has the change", || cluster.node(3).get("tenants", &[]).len() == 2);
     let figures = Load::start(cluster.node(3).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
     cluster.settle(5);
@@ -134,7 +129,7 @@ fn copy_of(from: &Path, to: &Path) {
 /// The founding node's long log begins with a membership in which it is the only voter.
 #[test]
 fn t21_the_first_node_of_a_grown_cluster_comes_back_without_its_disk() {
-    let setup = Setup { founders: 1, detect: DETECT, ..Setup::default() };
+    let setup = Setup { founders: 1, ..Setup::default() };
     let mut cluster = Trio::start(&setup, office);
     // More than a follower is sent at once.
     for round in 0..5 {
@@ -150,7 +145,7 @@ fn t21_the_first_node_of_a_grown_cluster_comes_back_without_its_disk() {
     }
     cluster.node_mut(1).kill();
     fs::remove_dir_all(cluster.node(1).data_dir()).expect("its disk is lost");
-    wait::until("it is held dead", PATIENCE, || cluster.row(2, 1)["state"] == "dead");
+    wait::until("it is held dead", || cluster.row(2, 1)["state"] == "dead");
     cluster.ordered(2, &["remove", "1", "--force"]);
     let file = cluster.node_file(cluster.node(1), false);
     cluster.node(1).write_node_file(&file);
@@ -166,7 +161,7 @@ fn t21_the_first_node_of_a_grown_cluster_comes_back_without_its_disk() {
     cluster.ordered(2, &["join", &format!("4@{place}")]);
     cluster.node_mut(4).wait_ready();
     cluster.node_mut(3).kill();
-    wait::until("there is a majority", PATIENCE, || cluster.order(4, &["status"]).0 == 0);
+    wait::until("there is a majority", || cluster.order(4, &["status"]).0 == 0);
     assert_eq!(cluster.node(4).get("numbers", &[]).len(), 50_001);
     assert_calls(&cluster, 4);
     cluster.assert_no_panic();
@@ -272,7 +267,7 @@ fn t21_damaged_call_records_are_put_aside_and_asked_of_the_others() {
     fs::write(&path, text.replacen(lines[9], &damaged, 1)).expect("written");
 
     cluster.node_mut(3).start();
-    wait::until("it has every record again", PATIENCE, || cluster.node(3).cdrs().len() == records.len());
+    wait::until("it has every record again", || cluster.node(3).cdrs().len() == records.len());
     let name = path.file_name().expect("it has a name").to_string_lossy().into_owned();
     let log = cluster.node(3).log();
     assert!(
@@ -303,7 +298,7 @@ fn t21_with_all_disks_lost_a_new_cluster_has_what_the_backup_has() {
     let restored = cluster.node(1).banyan(["restore", &backup]);
     assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
     for node in &cluster.nodes {
-        wait::until("it has them", PATIENCE, || node.get("trunks", &[]) == before);
+        wait::until("it has them", || node.get("trunks", &[]) == before);
     }
     assert_calls(&cluster, 3);
 }

@@ -6,28 +6,24 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use tests::orders::{Load, answer_to_an_invite, office};
+use tests::orders::{Load, answer_to_an_invite, held_office_calls, office};
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
-/// Nothing here asserts a time: a busy machine is no dead node.
-const DETECT: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(30);
-
 fn trio() -> Trio {
-    Trio::start(&Setup { detect: DETECT, ..Setup::default() }, office)
+    Trio::start(&Setup::default(), office)
 }
 
 #[test]
 fn t21_without_a_majority_status_says_so_and_new_calls_hear_503() {
     let mut cluster = trio();
-    wait::until("all are well", PATIENCE, || {
+    wait::until("all are well", || {
         let (code, words) = cluster.order(1, &["status"]);
         code == 0 && words.contains("all voters answer")
     });
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
-    wait::until("the status says that there is no majority", PATIENCE, || {
+    wait::until("the status says that there is no majority", || {
         let (code, words) = cluster.order(1, &["status"]);
         code == 1 && words.contains("no quorum: node 1 reaches 1 of 3 voters and 2 are needed")
     });
@@ -46,8 +42,8 @@ fn t21_without_a_majority_status_says_so_and_new_calls_hear_503() {
     // Control: with two of three nodes, service resumes.
     cluster.node_mut(2).start();
     cluster.node_mut(1).wait_ready();
-    wait::until("the status is good", PATIENCE, || cluster.order(1, &["status"]).0 == 0);
-    wait::until("the order counts", PATIENCE, || cluster.row(1, 3)["drained"] == true);
+    wait::until("the status is good", || cluster.order(1, &["status"]).0 == 0);
+    wait::until("the order counts", || cluster.row(1, 3)["drained"] == true);
     let figures = Load::start(cluster.node(1).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!((&figures["completed"], &figures["failed"]), (&5.into(), &serde_json::json!({})), "{figures}");
     cluster.assert_no_panic();
@@ -59,17 +55,17 @@ fn t21_a_voter_that_is_lost_for_good_is_replaced() {
     let mut cluster = trio();
     cluster.node_mut(1).kill();
     cluster.nodes.retain(|node| node.id() != 1);
-    wait::until("it is held dead", PATIENCE, || cluster.row(2, 1)["state"] == "dead");
+    wait::until("it is held dead", || cluster.row(2, 1)["state"] == "dead");
     let sum = |name: &str| [2, 3].iter().filter_map(|id| cluster.node(*id).metric(name)).sum::<f64>();
     // Both saw it; one of them took its home.
-    wait::until("its home was taken", PATIENCE, || {
+    wait::until("its home was taken", || {
         (sum("banyan_evictions_total"), sum("banyan_takeovers_total")) >= (2.0, 1.0)
     });
     let (code, words) = cluster.order(2, &["remove", "1"]);
     assert!(code == 1 && words.contains("--force"), "{code} {words}");
     cluster.ordered(2, &["remove", "1", "--force"]);
     for of in [2, 3] {
-        wait::until("it is forgotten", PATIENCE, || cluster.row(of, 1) == Value::Null);
+        wait::until("it is forgotten", || cluster.row(of, 1) == Value::Null);
     }
 
     let (code, words) = cluster.order(2, &["join", &format!("1@{}", cluster.link(1))]);
@@ -120,7 +116,7 @@ fn t21_a_living_node_that_is_needed_is_not_removed() {
     cluster.node_mut(2).kill();
     for of in [1, 3] {
         // Each node answers from the state that it has applied.
-        wait::until("it is held dead", PATIENCE, || cluster.row(of, 2)["state"] == "dead");
+        wait::until("it is held dead", || cluster.row(of, 2)["state"] == "dead");
         for how in [&["remove", "3"][..], &["remove", "3", "--force"]] {
             let (code, words) = cluster.order(of, how);
             assert!(code == 1 && words.contains("node 3 is needed"), "{code} {words}");
@@ -135,7 +131,7 @@ fn t21_a_living_node_that_is_needed_is_not_removed() {
     cluster.ordered(1, &["remove", "2", "--force"]);
     cluster.ordered(1, &["drain", "3"]);
     cluster.ordered(1, &["remove", "3"]);
-    assert_eq!(cluster.node_mut(3).wait_end(PATIENCE).and_then(|status| status.code()), Some(0));
+    assert_eq!(cluster.node_mut(3).wait_end().and_then(|status| status.code()), Some(0));
     let figures = Load::start(cluster.node(1).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
 }
@@ -144,29 +140,21 @@ fn t21_a_living_node_that_is_needed_is_not_removed() {
 #[test]
 fn t21_a_node_that_stands_still_for_half_a_minute_loses_no_call() {
     let cluster = trio();
-    let load = Load::start(cluster.home(1), cluster.pbx(), (20, 40), 45.0);
-    let are_up = |calls: Vec<Value>| calls.iter().filter(|call| call["state"] == "answered").count() == 20;
-    wait::until("the calls are up", PATIENCE, || cluster.node(1).calls().is_some_and(are_up));
+    let calls = held_office_calls(cluster.home(1), cluster.pbx(), 20);
     // The last ACK arrives. On this one machine the stopped process keeps its sockets, and what is sent to them.
     wait::pass(Duration::from_secs(1));
     let holder = cluster.holder(cluster.node(1), 1).expect("somebody holds them");
     let other = holder % 3 + 1;
     let process = cluster.node(holder).process().expect("it runs");
     process.signal(Signal::STOP);
-    wait::until("another has them", PATIENCE, || {
-        cluster.holder(cluster.node(other), 1).is_some_and(|it| it != holder)
-    });
+    wait::until("another has them", || cluster.holder(cluster.node(other), 1).is_some_and(|it| it != holder));
     wait::pass(Duration::from_secs(30));
     process.signal(Signal::CONT);
-    wait::until("it is back", PATIENCE, || {
+    wait::until("it is back", || {
         cluster.row(other, holder)["state"] == "ready" && cluster.node(holder).ready()
     });
-    let figures = load.figures();
-    assert_eq!(
-        (&figures["completed"], &figures["failed"]),
-        (&20.into(), &serde_json::json!({})),
-        "{figures}"
-    );
+    let report = calls.hang_up();
+    assert_eq!((report.completed, report.failures()), (20, 0), "{report:?}");
     assert_eq!(cluster.settle(20).len(), 20);
     cluster.assert_no_panic();
 }
@@ -199,7 +187,7 @@ fn t21_the_last_disk_goes_on_alone_when_it_is_told_to() {
         cluster.node_mut(id).wait_ready();
     }
     cluster.node_mut(1).kill();
-    wait::until("they are a majority", PATIENCE, || cluster.order(4, &["status"]).0 == 0);
+    wait::until("they are a majority", || cluster.order(4, &["status"]).0 == 0);
     let figures = Load::start(cluster.node(5).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
 }
@@ -213,7 +201,7 @@ fn t21_a_stopped_node_fetches_its_state_anew() {
     cluster.node_mut(3).start();
     // A majority that needs it.
     cluster.node_mut(2).kill();
-    wait::until("it votes", PATIENCE, || cluster.order(3, &["status"]).0 == 0);
+    wait::until("it votes", || cluster.order(3, &["status"]).0 == 0);
     let figures = Load::start(cluster.node(3).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
 }
@@ -225,14 +213,14 @@ fn t21_a_node_that_was_removed_says_so_and_ends() {
     let mut cluster = trio();
     let paused = cluster.node(3).process().expect("it runs");
     paused.signal(Signal::STOP);
-    wait::until("it is held dead", PATIENCE, || cluster.row(1, 3)["state"] == "dead");
+    wait::until("it is held dead", || cluster.row(1, 3)["state"] == "dead");
     cluster.ordered(1, &["remove", "3", "--force"]);
     cluster.node(3).process().expect("it stands still").signal(Signal::CONT);
-    let ended = cluster.node_mut(3).wait_end(PATIENCE).and_then(|status| status.code());
+    let ended = cluster.node_mut(3).wait_end().and_then(|status| status.code());
     assert_eq!(ended, Some(0), "{}", cluster.node(3).log_tail());
 
     cluster.node_mut(3).spawn();
-    let ended = cluster.node_mut(3).wait_end(PATIENCE).and_then(|status| status.code());
+    let ended = cluster.node_mut(3).wait_end().and_then(|status| status.code());
     let said = cluster.node(3).log_tail();
     assert_eq!(ended, Some(1), "{said}");
     for words in ["node 3 was removed from the cluster", "id = 4 in [node]", "`banyan node join 4@ADDRESS`"] {
@@ -257,7 +245,7 @@ fn t21_a_damaged_log_is_refused_with_its_place_and_what_to_do() {
     bytes[4_096 + 20] ^= 4;
     fs::write(&path, bytes).expect("written");
     cluster.node_mut(3).spawn();
-    let ended = cluster.node_mut(3).wait_end(PATIENCE).and_then(|status| status.code());
+    let ended = cluster.node_mut(3).wait_end().and_then(|status| status.code());
     let said = cluster.node(3).log_tail();
     assert_eq!(ended, Some(1), "{said}");
     for words in ["log-0000000001.seg: damaged at byte 4096", "`banyan node remove ID --force`"] {

@@ -20,7 +20,6 @@ use tests::place::Place;
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const ZONE: &str = "banyan.test";
 
 /// The names lead to different nodes, so that one answers that has ordered nothing. Certificates live for 45 s: the next one
@@ -51,7 +50,7 @@ fn t30_one_node_orders_a_certificate_and_all_use_it_and_its_successor() {
         serials.dedup();
         (serials.len() == 1).then(|| serials.remove(0))
     };
-    let first = wait::for_some(PATIENCE, || shown_by(&[1, 2, 3]));
+    let first = wait::for_some(|| shown_by(&[1, 2, 3]));
     let first = first.unwrap_or_else(|| panic!("{}\n{}", trio.node(1).log_tail(), stage.pebble.log()));
     for id in 1..=3 {
         let known = trio.node(id).get("certificates", &[]);
@@ -68,13 +67,13 @@ fn t30_one_node_orders_a_certificate_and_all_use_it_and_its_successor() {
 
     let leader = trio.await_leader();
     trio.node_mut(leader).kill();
-    wait::until("another leads", PATIENCE, || trio.leader().is_some_and(|it| it != leader));
+    wait::until("another leads", || trio.leader().is_some_and(|it| it != leader));
     let left: Vec<u8> = (1..=3).filter(|id| *id != leader).collect();
     // As an operator would, or floating addresses do by themselves.
     names.get_mut().expect("it runs").say(&records(&trio, left[0], left[1]));
     trio.spread();
     let load = Load::start(trio.home(1), trio.pbx(), (1_000_000, 5), 3.0);
-    let next = wait::for_some(PATIENCE, || shown_by(&left).filter(|serial| *serial != first));
+    let next = wait::for_some(|| shown_by(&left).filter(|serial| *serial != first));
     let words = || left.iter().map(|id| trio.node(*id).log_tail()).collect::<Vec<_>>().join("\n");
     assert!(next.is_some(), "{}", words());
     load.no_more();
@@ -95,7 +94,7 @@ fn t30_why_there_is_no_certificate_can_be_read_and_mended() {
     node.write_node_file(&file);
     node.start();
     let known = |node: &Node| node.get("certificates", &[]).first().cloned().unwrap_or_default();
-    wait::until("the reason is known", PATIENCE, || known(&node)["last_error"].is_string());
+    wait::until("the reason is known", || known(&node)["last_error"].is_string());
     let row = known(&node);
     assert!(row["last_error"].as_str().is_some_and(|why| why.starts_with("sip.banyan.test: ")), "{row}");
     assert_eq!((&row["state"], &row["failed_orders"]), (&"ordered".into(), &1.into()));
@@ -106,12 +105,12 @@ fn t30_why_there_is_no_certificate_can_be_read_and_mended() {
 
     names.say(&format!("sip A {own}\n"));
     // Orders are at least ten seconds apart, even on SIGHUP.
-    wait::until("the certificate is there", PATIENCE, || {
+    wait::until("the certificate is there", || {
         node.process().expect("the node runs").signal(Signal::HUP);
         known(&node)["state"] == "valid"
     });
     assert_eq!((&known(&node)["last_error"], &known(&node)["failed_orders"]), (&Value::Null, &0.into()));
-    wait::until("it is in use", PATIENCE, || node.metric("banyan_certificate_interim") == Some(0.0));
+    wait::until("it is in use", || node.metric("banyan_certificate_interim") == Some(0.0));
     assert!(node.stop().success());
 }
 
@@ -133,7 +132,7 @@ fn t30_a_program_proves_names_in_dns_and_the_api_shows_the_certificate() {
     node.write_node_file(&format!("{}tls = true\n{section}", node.default_node_file()));
     node.spawn();
     let root = stage.pebble.root(stage.dir.path());
-    let serial = wait::for_some(PATIENCE, || shown(&root, node.http()));
+    let serial = wait::for_some(|| shown(&root, node.http()));
     assert!(serial.is_some(), "{}\n{}", node.log_tail(), stage.pebble.log());
     assert!(node.log().contains("*.banyan.test, banyan.test"), "{}", node.log_tail());
     assert!(node.stop().success());

@@ -1,7 +1,5 @@
 //! Two third-party softphones call each other through a trunk and a number; each receives the other's tone.
 
-use std::time::Duration;
-
 use tests::baresip::Telephone;
 use tests::netns;
 use tests::node::Node;
@@ -37,8 +35,8 @@ fn assert_audio_in_both_calls(transport: Transport) {
 
         let (calls, takes) = if caller == "alice" { (&mut alice, &mut bob) } else { (&mut bob, &mut alice) };
         takes.start();
-        calls.call(number, &node.sip().to_string(), 5);
-        calls.finish(Duration::from_secs(20));
+        calls.call(number, &node.sip().to_string());
+        calls.talk_and_hang_up(takes);
         let records = node.settle(1);
         takes.stop();
 
@@ -50,7 +48,7 @@ fn assert_audio_in_both_calls(transport: Transport) {
     }
 }
 
-/// Most of a call of about four seconds is the other's tone, and nothing of it is one's own.
+/// Most of a call of at least three seconds is the other's tone, and nothing of it is one's own.
 pub fn assert_heard(who: &str, samples: &[i16], other: f64, own: f64, ladder: &str) {
     let (heard, echoed) =
         (tests::tone::tenths_heard(samples, other), tests::tone::tenths_heard(samples, own));

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use tests::place::Place;
-use tests::{node, source};
+use tests::{lane, length, node, source, wait};
 
 /// Runs one file of tests on a block of loopback addresses of its own.
 pub(super) fn run(file: &str) {
@@ -13,6 +13,10 @@ pub(super) fn run(file: &str) {
         .arg(source::root().join("tests/browser").join(file))
         .env("BANYAN_BIN", node::binary())
         .env("BANYAN_NET", format!("{a}.{b}.{c}"))
+        .env("BANYAN_OVERLOAD", lane::overload_table())
+        // `prove` runs it alone, and limits the time until a node's death is shown.
+        .env("BANYAN_DETECT_MS", length(lane::DETECT.as_millis(), 1_500).to_string())
+        .env("BANYAN_DEADLINE_MS", wait::DEADLINE.as_millis().to_string())
         .env("NODE_PATH", source::tools("browser").join("node_modules"))
         .status()
         .expect("`cargo xtask test` installs Node.js");

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde_json::Value;
 use tests::bot::EchoBot;
@@ -18,18 +17,9 @@ use crate::scenarios::t30_flow::{
 };
 use crate::scenarios::t30_identity::{bind, receive};
 
-const PATIENCE: Duration = Duration::from_secs(20);
-
 fn json(node: &Node, path: &str) -> Value {
     serde_json::from_str(&http::get(node.http(), path).map(|it| it.body).unwrap_or_default())
         .unwrap_or_default()
-}
-
-/// The new features need every node to have announced its version.
-pub(crate) fn await_version(node: &Node) {
-    wait::until("commands are of version 14", PATIENCE, || {
-        json(node, "/v1/status")["apply_version"].as_u64() >= Some(14)
-    });
 }
 
 /// Kills the holder of the home, and starts it again once another node has the home.
@@ -37,9 +27,7 @@ fn kill_holder(trio: &mut Trio) {
     let holder = trio.holder(trio.node(1), 1).expect("a node holds the home");
     trio.node_mut(holder).kill();
     let other = trio.node(holder % 3 + 1);
-    wait::until("another node holds the home", PATIENCE, || {
-        trio.holder(other, 1).is_some_and(|it| it != holder)
-    });
+    wait::until("another node holds the home", || trio.holder(other, 1).is_some_and(|it| it != holder));
     trio.node_mut(holder).start();
 }
 
@@ -49,7 +37,7 @@ pub(crate) fn recording(directory: &std::path::Path, id: &str) -> [Vec<i16>; 2] 
         let mut days = fs::read_dir(directory).ok()?.flatten();
         days.find_map(|day| fs::read(day.path().join(format!("_provider/{id}.wav"))).ok())
     };
-    wait::until("the recording is assembled", PATIENCE, || find().is_some());
+    wait::until("the recording is assembled", || find().is_some());
     let file = find().unwrap_or_default();
     [0, 2].map(|at| file[44..].chunks_exact(4).map(|it| i16::from_le_bytes([it[at], it[at + 1]])).collect())
 }
@@ -58,9 +46,8 @@ pub(crate) fn recording(directory: &std::path::Path, id: &str) -> [Vec<i16>; 2] 
 fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     let storage = tempfile::tempdir().expect("a directory");
     let more = format!("[recording]\ndirectory = \"{}\"\n", storage.path().display());
-    let setup = Setup { homes: 1, more, detect: Duration::from_millis(600), ..Setup::default() };
+    let setup = Setup { homes: 1, more, ..Setup::default() };
     let mut trio = Trio::start(&setup, |_| "[[tenant]]\nname = 'other'\n".to_owned());
-    trio.running().for_each(await_version);
     trio.running().for_each(|node| put_prompt_as(node, "hold.wav", 120));
     let example =
         fs::read_to_string(source::root().join("deploy/examples/contact-centre.toml")).expect("the example");
@@ -96,14 +83,14 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     assert_eq!(starts[0]["customParameters"]["language"], "en");
 
     bot.hand_over();
-    wait::until("the caller waits", PATIENCE, || queued(&trio).is_some());
+    wait::until("the caller waits", || queued(&trio).is_some());
     kill_holder(&mut trio);
     caller.record();
     assert_tone(&caller, SECOND_HERTZ, 10);
     assert_eq!(queued(&trio).as_ref(), Some(&id));
 
     agent.console.order("hangup");
-    wait::until("the caller is served", PATIENCE, || queued(&trio).is_none());
+    wait::until("the caller is served", || queued(&trio).is_none());
     assert_two_way_audio(&mut caller, &mut agent);
     kill_holder(&mut trio);
     assert_two_way_audio(&mut caller, &mut agent);
@@ -146,7 +133,6 @@ fn t30_the_api_places_a_call_once_and_pauses_its_recording() {
         storage.path().display()
     ));
     node.start();
-    await_version(&node);
     let [first, second] = [2, 3].map(|last| SocketAddr::from((node.place().address(last), 5060)));
     node.apply("[[trunk]]\nname = 'desk'\ndefault_caller_id = '+12025550100'\n");
     let mut caller = Telephone::start(Stack::Sofia, node.dir(), first, CALLER_HERTZ, "+12025550111", None);
@@ -203,7 +189,6 @@ fn transcodes(module: &str, rate_khz: f64) {
     let said = speech::say(&dir, "Your order has left our warehouse, and will arrive on Monday morning.");
     tone::write_samples(&caller.played(), &said.repeat(5)).expect("the caller's speech");
     node.start();
-    await_version(&node);
     let at = SocketAddr::from((node.place().address(3), 5060));
     node.apply(&format!(
         "[[trunk]]\nname = 'pbx'\ndefault_caller_id = '+12025550100'\naccess.networks = ['127.0.0.1/32']\n\
@@ -211,15 +196,16 @@ fn transcodes(module: &str, rate_khz: f64) {
     ));
     let hertz = 1_200.0;
     let mut carrier = Telephone::start(Stack::Sofia, &dir, at, hertz, "+12025550111", None);
-    caller.call("+12025550111", &node.sip().to_string(), 5);
+    caller.call("+12025550111", &node.sip().to_string());
     carrier.console.expect_output("confirmed");
     carrier.record();
-    caller.finish(Duration::from_secs(30));
+    wait::until("the carrier has 4.5 s of audio", || carrier.heard().len() >= 36_000);
+    caller.await_tone(hertz * 8.0 / rate_khz, 20);
+    caller.stop();
     let other = speech::say(&dir, "Please hold the line while we transfer you to the next free agent.");
     let [same, other] = [said, other].map(|it| speech::likeness(&it, &carrier.heard()));
     eprintln!("{module}: the likeness to the original is {same:.2}, to another sentence {other:.2}");
     assert!(same > 0.85 && other < 0.7, "{same}, {other}");
-    assert!(caller.tenths_heard(hertz * 8.0 / rate_khz) >= 20, "{}", caller.words());
     assert!(node.settle(1)[0].events().contains(&"transcoded"));
 }
 
@@ -238,7 +224,6 @@ fn t30_baresip_with_g722_reaches_a_carrier_with_pcma() {
 fn t30_a_queue_serves_in_order_and_overflows_although_its_trunk_is_full() {
     let mut node = Node::new();
     node.start();
-    await_version(&node);
     let at = |last| SocketAddr::from((node.place().address(last), 5060));
     let (desk, overflow) = (at(2), at(3));
     put_prompt_as(&node, "hold.wav", 60);
@@ -287,7 +272,6 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
     );
     node.write_node_file(&(node.default_node_file().replace("[media]\n", &media) + &recording));
     node.start();
-    await_version(&node);
     let trunk = format!(
         "[[trunk]]\nname = 'pbx'\ntenant = 'shop'\ndefault_caller_id = '+12025550100'\naccess.networks = ['{}/32']\nmedia.codecs = ['G722']\n",
         pbx.ip()
@@ -296,7 +280,7 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
         "[[tenant]]\nname = 'shop'\n{trunk}[[number]]\ne164 = '+12025550100'\ntrunk = 'pbx'\n\
          [[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\nmedia.codecs = ['PCMA']\n"
     ));
-    wait::until("the old recording is deleted", PATIENCE, || !old.exists());
+    wait::until("the old recording is deleted", || !old.exists());
     assert!(kept.exists());
 
     let (from, to) = (bind(pbx), bind(carrier));

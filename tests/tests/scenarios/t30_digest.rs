@@ -5,18 +5,16 @@ use std::time::Duration;
 
 use tests::baresip::Telephone;
 use tests::linphone::Linphone;
-use tests::netns;
 use tests::node::Node;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::{Sipp, Transport};
-use tests::wait;
+use tests::{netns, wait};
 
 use crate::scenarios::t30_audio::assert_heard;
 
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
 const CALLS: u32 = 20;
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The office proves itself by digest, and by nothing else.
 fn office_by_digest(node: &Node) -> String {
@@ -40,7 +38,7 @@ fn fr4_fr43_sipp_calls_with_its_password_and_not_with_another() {
             .load(10, CALLS, Duration::from_millis(200), FAR_NUMBER)
             .options(&["-au", "office-1", "-ap", password])
             .start();
-        let counts = office.finish(PATIENCE);
+        let counts = office.finish();
         (counts, office.errors())
     };
     let (counts, errors) = call("canary-4711");
@@ -90,7 +88,7 @@ fn t30_fr43_two_telephones_register_and_call_each_other() {
         let number = if callee == "alice" { "+31201110001" } else { "+31201110002" };
         let (calls, takes) = if caller == "alice" { (&mut alice, &mut bob) } else { (&mut bob, &mut alice) };
         takes.start();
-        wait::until("the callee is registered", PATIENCE, || {
+        wait::until("the callee is registered", || {
             node.get("registrations", &[]).iter().any(|it| it["name"] == callee)
         });
         let registered = node.get("registrations", &[]);
@@ -104,8 +102,8 @@ fn t30_fr43_two_telephones_register_and_call_each_other() {
         let described = String::from_utf8_lossy(&described).into_owned();
         assert!(described.contains("alice") && described.contains("bob"), "{described}");
 
-        calls.call(number, &registrar, 5);
-        calls.finish(Duration::from_secs(20));
+        calls.call(number, &registrar);
+        calls.talk_and_hang_up(takes);
         let records = node.settle(1);
         takes.stop();
         let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
@@ -116,7 +114,7 @@ fn t30_fr43_two_telephones_register_and_call_each_other() {
         assert_heard("alice", &alice.heard(), BOB_HERTZ, ALICE_HERTZ, &ladder);
         assert_heard("bob", &bob.heard(), ALICE_HERTZ, BOB_HERTZ, &ladder);
         // The caller has registered too, and both have unregistered (Expires 0).
-        wait::until("both have taken leave", PATIENCE, || node.get("registrations", &[]).is_empty());
+        wait::until("both have taken leave", || node.get("registrations", &[]).is_empty());
         assert!(!node.log().contains("canary"), "{}", node.log_tail());
     }
 }
@@ -136,11 +134,12 @@ fn t30_fr43_two_linphones_register_and_call_each_other() {
     };
     let mut alice = telephone("alice", 5072, 30_200, ALICE_HERTZ);
     let mut bob = telephone("bob", 5076, 30_300, BOB_HERTZ);
-    wait::until("both are registered", PATIENCE, || node.get("registrations", &[]).len() == 2);
+    wait::until("both are registered", || node.get("registrations", &[]).len() == 2);
 
     alice.order(&format!("call sip:+31201110002@{}", node.sip()));
     alice.expect_output("Media streams established");
-    wait::pass(Duration::from_secs(4));
+    alice.await_tone(BOB_HERTZ, 40);
+    bob.await_tone(ALICE_HERTZ, 40);
     alice.order("terminate");
     let records = node.settle(1);
     let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
@@ -158,7 +157,7 @@ fn t30_fr43_two_linphones_register_and_call_each_other() {
     assert!(packets > 300.0, "{packets}");
     alice.order("unregister");
     bob.order("unregister");
-    wait::until("both have taken leave", PATIENCE, || node.get("registrations", &[]).is_empty());
+    wait::until("both have taken leave", || node.get("registrations", &[]).is_empty());
     assert!(!node.log().contains("canary"), "{}", node.log_tail());
 }
 

@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
-use std::time::Duration;
 
 use env::{
     Digits, DigitsAs, Law, RelayEntry, RelayEvent, RelayId, RelayKind, RelayRemote, RelaySide, SideConfig,
@@ -15,7 +14,7 @@ use tests::node::Node;
 use tests::sipp::Transport;
 use tests::stack::{Stack, Telephone};
 use tests::trio::{Setup, Trio};
-use tests::{baresip, netns, source, tone};
+use tests::{baresip, netns, source, tone, wait};
 
 const DESK: &str = "+31201110001";
 const KEYS: &str = "0123456789*#ABCD";
@@ -32,13 +31,14 @@ fn t30_digits_are_tones_here_and_events_there() {
     let desk = (node.place().address(3), 5060).into();
     node.apply(&resources((std::net::Ipv4Addr::LOCALHOST, 5080).into(), desk, ["inband", "rfc4733"]));
     let mut desk = Telephone::start(Stack::Pjsip, &dir, desk, 1_100.0, DESK, None);
-    caller.call(DESK, &node.sip().to_string(), 20);
+    caller.call(DESK, &node.sip().to_string());
     desk.console.expect_output("confirmed");
     for key in KEYS.chars() {
         desk.console.expect_output(&format!("digit {key}\n"));
     }
     desk.console.order(&format!("digits {KEYS}"));
-    caller.finish(Duration::from_secs(40));
+    wait::until("the last tone has arrived", || tone::keys(&caller.heard()).ends_with('D'));
+    caller.stop();
     desk.console.expect_output("disconnected");
     let digits = desk.console.words().matches("digit ").count();
     assert_eq!((tone::keys(&caller.heard()).as_str(), digits), (KEYS, 16), "{}", caller.words());
@@ -61,9 +61,7 @@ fn t30_digits_are_info_here_and_events_there_also_when_their_node_dies() {
             trio.node_mut(holder).kill();
             // The caller receives the desk's audio again.
             caller.record();
-            tests::wait::until("the call goes on", Duration::from_secs(20), || {
-                tone::tenths_heard(&caller.heard(), 1_100.0) >= 5
-            });
+            wait::until("the call goes on", || tone::tenths_heard(&caller.heard(), 1_100.0) >= 5);
         }
         caller.console.order("digits 47");
         desk.console.expect_output("digit 4\n");

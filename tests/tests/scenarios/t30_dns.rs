@@ -9,9 +9,8 @@ use tests::node::Node;
 use tests::sipp::{Running, Sipp, Transport};
 use tests::wait;
 
-const PATIENCE: Duration = Duration::from_secs(30);
 /// The TTL of the address of `move`.
-const TTL: Duration = Duration::from_secs(6);
+const TTL: Duration = Duration::from_secs(1);
 
 fn peer(node: &Node, number: u8) -> SocketAddr {
     (node.place().address(number), 5080).into()
@@ -31,7 +30,7 @@ fn zone(node: &Node, moving: u8) -> String {
          _sip._tcp 60 SRV 1 0 5080 nobody\n\
          _sip._udp 60 SRV 10 75 5080 a\n_sip._udp 60 SRV 10 25 5080 b\n_sip._udp 60 SRV 20 0 5080 c\n\
          _sip._udp.dead 60 SRV 1 0 5080 nobody\n_sip._udp.dead 60 SRV 2 0 5080 c\n\
-         a 60 A {a}\nb 60 A {b}\nc 60 A {c}\nnobody 60 A {nobody}\nmove {ttl} A {moving}\n"
+         a 60 A {a}\nb 60 A {b}\nc 60 A {c}\nnobody 60 A {nobody}\nmove {ttl} A {moving}\nstay 3600 A {moving}\n"
     )
 }
 
@@ -39,17 +38,18 @@ fn resources(node: &Node) -> String {
     let gateway = |name: &str, target: &str, prefix: &str| {
         format!(
             "[[gateway]]\nname = \"{name}\"\ntargets = [\"{target}\"]\nprefixes = [\"{prefix}\"]\n\
-             [gateway.probe]\ninterval = \"0s\"\n[gateway.timers]\nno_response = \"500ms\"\n\
+             [gateway.probe]\ninterval = \"0s\"\n\
              [gateway.media]\nmode = \"direct\"\n\n"
         )
     };
     format!(
-        "{}{}{}[[trunk]]\nname = \"office\"\ncaller_ids = [\"+31201234567\"]\ndefault_caller_id = \"+31201234567\"\n\
+        "{}{}{}{}[[trunk]]\nname = \"office\"\ncaller_ids = [\"+31201234567\"]\ndefault_caller_id = \"+31201234567\"\n\
          [trunk.access]\nnetworks = [\"{}/32\"]\nauth = [\"address\"]\n[trunk.media]\nmode = \"direct\"\n\
          [trunk.limits]\nper_minute = 1000\n",
         gateway("share", "sip:carrier.test", "+491"),
         gateway("dead", "sip:dead.carrier.test", "+492"),
         gateway("move", "sip:move.carrier.test:5080", "+493"),
+        gateway("stay", "sip:stay.carrier.test:5080", "+494"),
         peer(node, CALLER).ip()
     )
 }
@@ -72,7 +72,7 @@ fn call(node: &Node, calls: u32, number: &str) {
     let mut caller = Sipp::caller(node.dir(), "uac", peer(node, CALLER), node.sip(), Transport::Udp)
         .load(60, calls, Duration::from_millis(50), number)
         .start();
-    let counts = caller.finish(PATIENCE);
+    let counts = caller.finish();
     assert_eq!((counts.successful, counts.failed), (u64::from(calls), 0), "{}", caller.errors());
 }
 
@@ -80,12 +80,11 @@ fn call(node: &Node, calls: u32, number: &str) {
 #[test]
 fn fr30_a_call_goes_where_dns_says_and_past_hosts_that_are_dead() {
     let (node, mut server) = asking(|node| zone(node, HOSTS[0]));
-    // A target's name is resolved from the moment that it is applied, so `move` comes when its TTL is to begin.
-    node.apply(&resources(&node).replace("move.carrier.test", "a.carrier.test"));
+    node.apply(&resources(&node));
     let mut hosts: Vec<Running> =
         HOSTS.map(|host| Sipp::callee(node.dir(), "uas", peer(&node, host), Transport::Udp).start()).into();
 
-    call(&node, 60, "+4910001");
+    call(&node, 200, "+4910001");
     call(&node, 3, "+4920001");
     let tried = |number: &str| -> Vec<Vec<u64>> {
         let status = |it: &serde_json::Value| it["status"].as_u64().unwrap_or_default();
@@ -96,29 +95,28 @@ fn fr30_a_call_goes_where_dns_says_and_past_hosts_that_are_dead() {
     };
     assert_eq!(tried("4920001"), vec![vec![408, 200]; 3], "the dead host, then the next");
 
-    // The name is resolved again only after its TTL; without a server the last answer stays in use.
-    let unknown = wait::now();
-    node.apply(&resources(&node));
+    let [a, b, c] = [0, 1, 2].map(|host: usize| hosts[host].stop().created);
+    assert_eq!((a + b, c), (200, 3), "no call by TCP or to the second priority");
+    // Of 200 by chance: 150 and 50, with a standard deviation of 6.1.
+    assert!((20..=84).contains(&b), "{a} and {b}");
+
+    // Only one host answers at a time. The ladder `dns` has the exact moment at which a record expires.
+    let only_host =
+        |host: usize| Sipp::callee(node.dir(), "uas", peer(&node, HOSTS[host]), Transport::Udp).start();
+    let first = only_host(0);
     call(&node, 1, "+4930001");
-    let asked = wait::now();
+    call(&node, 1, "+4940001");
     server.say(&zone(&node, HOSTS[2]));
-    call(&node, 1, "+4930001");
-    assert!(unknown.elapsed() < TTL, "the machine was too slow for this test");
-    wait::pass(TTL.saturating_sub(asked.elapsed()) + Duration::from_millis(300));
-    call(&node, 1, "+4930001");
-    server.stop();
-    wait::pass(TTL);
+    wait::pass(TTL * 2);
+    call(&node, 1, "+4940001");
+    drop(first);
+    let _second = only_host(2);
     call(&node, 1, "+4930001");
 
-    let [a, b, c] = [0, 1, 2].map(|host: usize| hosts[host].stop().created);
-    println!("weights 75 and 25: {} and {b} of 60", a.saturating_sub(2));
-    assert_eq!(
-        (a + b, c),
-        (60 + 2, 3 + 2),
-        "no call by TCP or to the second priority; two at each place of `move`"
-    );
-    // Of 60 by chance: 45 and 15, with a standard deviation of 3.4.
-    assert!((5..=28).contains(&b), "{a} and {b}");
+    // Without a server the last answer stays in use.
+    server.stop();
+    wait::pass(TTL * 2);
+    call(&node, 1, "+4930001");
     assert!(!node.log().contains("panicked"), "{}", node.log_tail());
 }
 
@@ -150,16 +148,16 @@ fn ex15_a_trunk_that_is_known_by_name_moves_with_it() {
         let mut buffer = [0; 2_048];
         socket.recv(&mut buffer).is_ok_and(|length| buffer[..length].starts_with(b"SIP/2.0 200"))
     };
-    wait::until("the name is followed", PATIENCE, || answers(CALLER));
+    wait::until("the name is followed", || answers(CALLER));
     call(&node, 1, "+4930001");
     assert!(!answers(NEXT), "nobody knows this one yet");
 
     server.say(&leads_to(peer(&node, NEXT)));
-    wait::until("the name leads to another", PATIENCE, || answers(NEXT));
+    wait::until("the name leads to another", || answers(NEXT));
     assert!(!answers(CALLER), "the name leads there no more");
     server.stop();
     wait::pass(TTL + Duration::from_secs(2));
-    assert!(answers(NEXT), "no server: the last word counts");
+    wait::until("the last known address is still admitted", || answers(NEXT));
     assert_eq!(carrier.stop().created, 1);
     assert!(!node.log().contains("panicked"), "{}", node.log_tail());
 }

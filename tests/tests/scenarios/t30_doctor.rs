@@ -1,7 +1,5 @@
 //! A trunk whose calls fail: the log names the target, and `banyan doctor` suggests a fix.
 
-use std::time::Duration;
-
 use tests::node::Node;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
@@ -26,7 +24,7 @@ fn t30_fl26_a_number_that_nobody_has_gets_its_answer_and_a_line_in_the_log() {
     assert!(record.text("reason").contains("none of ours"), "{}", record.0);
     let line =
         || node.log().lines().any(|it| it.contains("number that nobody has") && it.contains(FAR_NUMBER));
-    wait::until("the log names the number", Duration::from_secs(10), line);
+    wait::until("the log names the number", line);
 
     let output = node.banyan(["doctor", "office"]);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -4,26 +4,23 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use tests::node::Node;
 use tests::sipp::Transport;
 use tests::stack::{Stack, Telephone};
 use tests::trio::{Setup, Trio};
-use tests::{baresip, http, netns, tone, wait};
+use tests::{baresip, netns, tone, wait};
 
 pub(crate) const MENU: &str = "+31201110001";
 pub(crate) const CALLER_HERTZ: f64 = 440.0;
 pub(crate) const AGENT_HERTZ: f64 = 1_100.0;
 pub(crate) const FIRST_HERTZ: f64 = 700.0;
 pub(crate) const SECOND_HERTZ: f64 = 900.0;
-const PATIENCE: Duration = Duration::from_secs(20);
 
 #[test]
 fn t30_flow_ex29_a_caller_presses_a_key_and_is_connected() {
     let node = Node::with_resources(|node| resources(peer(node, 2), peer(node, 3)));
     put_prompt(&node, 60);
-    await_flows(&node);
     let mut caller =
         Telephone::start(Stack::Sofia, node.dir(), peer(&node, 2), CALLER_HERTZ, "+4930555", None);
     let mut agent = Telephone::start(Stack::Sofia, node.dir(), peer(&node, 3), AGENT_HERTZ, "+4930666", None);
@@ -52,7 +49,6 @@ fn t30_flow_ex29_a_caller_presses_a_key_and_is_connected() {
 fn t30_flow_fl21_a_caller_that_presses_nothing_is_handed_back() {
     let node = Node::with_resources(|node| resources(peer(node, 2), peer(node, 3)));
     put_prompt(&node, 1);
-    await_flows(&node);
     let mut caller =
         Telephone::start(Stack::Sofia, node.dir(), peer(&node, 2), CALLER_HERTZ, "+4930555", None);
     let mut queue = Telephone::start(Stack::Sofia, node.dir(), peer(&node, 4), AGENT_HERTZ, "+4930666", None);
@@ -76,14 +72,14 @@ fn t30_flow_hears_a_key_as_tones() {
     tone::write_keys(&caller.played(), 4, "1", (200, 0)).expect("the tones of 1");
     node.start();
     put_prompt(&node, 60);
-    await_flows(&node);
     let localhost = (std::net::Ipv4Addr::LOCALHOST, 5080).into();
     let agent = (node.place().address(3), 5060).into();
     node.apply(&resources(localhost, agent));
     let mut agent = Telephone::start(Stack::Sofia, &dir, agent, AGENT_HERTZ, "+4930666", None);
-    caller.call(MENU, &node.sip().to_string(), 12);
+    caller.call(MENU, &node.sip().to_string());
     agent.console.expect_output("confirmed");
-    caller.finish(Duration::from_secs(30));
+    caller.await_tone(AGENT_HERTZ, 10);
+    caller.stop();
     agent.console.expect_output("disconnected");
     let words = caller.words();
     assert!(caller.tenths_heard(FIRST_HERTZ) >= 10, "the prompt: {words}");
@@ -96,7 +92,6 @@ fn t30_flow_goes_on_in_the_middle_of_a_prompt_when_its_node_dies() {
     let setup = Setup { homes: 1, ..Setup::default() };
     let mut trio = Trio::start(&setup, |trio| resources(trio.peer(20), trio.peer(21)));
     trio.running().for_each(|node| put_prompt(node, 60));
-    trio.running().for_each(await_flows);
     let dir = trio.node(1).dir().to_owned();
     let mut caller = Telephone::start(Stack::Sofia, &dir, trio.peer(20), CALLER_HERTZ, "+4930555", None);
     let mut agent = Telephone::start(Stack::Sofia, &dir, trio.peer(21), AGENT_HERTZ, "+4930666", None);
@@ -144,17 +139,8 @@ pub(crate) fn put_prompt_as(node: &Node, name: &str, seconds: u32) {
     fs::write(second, whole).expect("the prompt");
 }
 
-/// Flows run once every node can go on with one.
-pub(crate) fn await_flows(node: &Node) {
-    wait::until("commands are of version 5", PATIENCE, || {
-        let status = http::get(node.http(), "/v1/status").map(|answer| answer.body).unwrap_or_default();
-        let status: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
-        status["apply_version"].as_u64() >= Some(5)
-    });
-}
-
 pub(crate) fn assert_tone(telephone: &Telephone, hertz: f64, tenths: usize) {
-    wait::until(&format!("{hertz} Hz are heard\n{}", telephone.console.words()), PATIENCE, || {
+    wait::until(&format!("{hertz} Hz are heard\n{}", telephone.console.words()), || {
         tone::tenths_heard(&telephone.heard(), hertz) >= tenths
     });
 }

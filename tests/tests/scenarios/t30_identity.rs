@@ -21,7 +21,6 @@ const NAMED: &str = "+12065550201";
 const UNNAMED: &str = "+12065550202";
 /// The name lookup for this number never completes.
 const SLOW: &str = "+12065550177";
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A signing carrier, the node in front of a PBX, and the web server for certificates and names.
 struct Chain {
@@ -56,7 +55,7 @@ impl Chain {
         node.start();
         node.apply(&of_node(&node, &carrier, at));
         let (office, pbx) = (bind(caller(&carrier)), bind(callee(&node)));
-        wait::until("the key is there", PATIENCE, || carrier.log().contains("calls to carriers are signed"));
+        wait::until("the key is there", || carrier.log().contains("calls to carriers are signed"));
         Chain { carrier, node, pages, office, pbx }
     }
 
@@ -183,7 +182,7 @@ pub(crate) fn bind(at: SocketAddr) -> UdpSocket {
 pub(crate) fn receive(socket: &UdpSocket, begins: &str, again: impl Fn()) -> (String, SocketAddr) {
     let (mut buffer, begun) = ([0; 8_192], wait::now());
     loop {
-        assert!(begun.elapsed() < PATIENCE, "no {begins}");
+        assert!(begun.elapsed() < wait::DEADLINE, "no {begins}");
         let Ok((length, from)) = socket.recv_from(&mut buffer) else {
             again();
             continue;
@@ -256,25 +255,6 @@ fn fr13_a_signed_caller_is_checked_and_named_by_the_next_node() {
     }
 }
 
-/// The wait for a certificate is bounded and redirects are not followed; in both cases the call continues unverified.
-#[test]
-fn t30_a_certificate_that_does_not_come_ends_no_call() {
-    for (page, why) in [("/slow.pem", "no answer in time"), ("/moved.pem", "the answer was 302 Found")] {
-        let chain = Chain::start(page, |at| format!("hosts = [\"{}\"]", at.ip()));
-        let asked = wait::now();
-        let invite = chain.call(OWN, UNNAMED, "one");
-        assert!(asked.elapsed() < Duration::from_secs(4), "{:?}", asked.elapsed());
-        assert!(line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"), "{invite}");
-        assert_eq!(chain.pages.asked(), [page]);
-        let record = record(&chain.node, 0);
-        let warning = record.0["warnings"][0].as_str().unwrap_or_default().to_owned();
-        assert!(
-            warning.starts_with("identity.stir: its certificate can't be fetched") && warning.ends_with(why),
-            "{warning}"
-        );
-    }
-}
-
 /// The web server has a loopback address. Unless the operator names it, a caller can't make the node ask there.
 #[test]
 fn t30_a_caller_can_not_send_the_node_to_a_private_address() {
@@ -284,22 +264,6 @@ fn t30_a_caller_can_not_send_the_node_to_a_private_address() {
     assert!(chain.pages.asked().is_empty());
     let record = record(&chain.node, 0);
     assert!(record.0["warnings"][0].as_str().is_some_and(|it| it.contains("private address")), "{record:?}");
-}
-
-/// A call that is cancelled during its name lookup is not forwarded.
-#[test]
-fn t30_a_call_that_is_cancelled_during_a_lookup_rings_nowhere() {
-    let chain = Chain::start("/signer.pem", |at| format!("hosts = [\"{}\"]", at.ip()));
-    let other = chain.other();
-    let call = Call { office: &other, node: chain.node.sip(), from: SLOW, number: NAMED, id: "one" };
-    call.invite("");
-    wait::until("its name is asked for", PATIENCE, || !chain.pages.asked().is_empty());
-    call.invite("");
-    call.send(&call.request("CANCEL", "", "Content-Length: 0\r\n\r\n"));
-    call.acknowledge("SIP/2.0 487");
-    let record = record(&chain.node, 0);
-    assert_eq!((record.status(), record.text("hangup_by")), (487, "caller"), "{record:?}");
-    assert!(chain.pbx.recv(&mut [0; 16]).is_err(), "the PBX was called");
 }
 
 /// The node dies during a name lookup. The address's new holder continues the admitted call, or takes the retransmitted
@@ -324,7 +288,7 @@ fn t60_a_node_that_dies_during_a_lookup_leaves_one_call() {
     let call = Call { office: &carrier, node: home, from: SLOW, number: NAMED, id: "one" };
     let invite = std::thread::scope(|scope| {
         let placed = scope.spawn(|| call.place("", &pbx));
-        wait::until("its name is asked for", PATIENCE, || !pages.asked().is_empty());
+        wait::until("its name is asked for", || !pages.asked().is_empty());
         trio.node_mut(holder).kill();
         placed.join().expect("the call goes through")
     });
@@ -334,4 +298,29 @@ fn t60_a_node_that_dies_during_a_lookup_leaves_one_call() {
     let attempts = records[0].0["attempts"].as_array().map(Vec::len);
     assert_eq!((records.len(), records[0].status(), attempts), (1, 486, Some(1)), "{records:?}");
     trio.assert_no_panic();
+}
+
+/// The subject is the time for which a call waits.
+mod timed {
+    use super::*;
+
+    /// The wait for a certificate is bounded and redirects are not followed; in both cases the call continues unverified.
+    #[test]
+    fn t30_a_certificate_that_does_not_come_ends_no_call() {
+        for (page, why) in [("/slow.pem", "no answer in time"), ("/moved.pem", "the answer was 302 Found")] {
+            let chain = Chain::start(page, |at| format!("hosts = [\"{}\"]", at.ip()));
+            let asked = wait::now();
+            let invite = chain.call(OWN, UNNAMED, "one");
+            assert!(asked.elapsed() < Duration::from_secs(4), "{:?}", asked.elapsed());
+            assert!(line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"), "{invite}");
+            assert_eq!(chain.pages.asked(), [page]);
+            let record = record(&chain.node, 0);
+            let warning = record.0["warnings"][0].as_str().unwrap_or_default().to_owned();
+            assert!(
+                warning.starts_with("identity.stir: its certificate can't be fetched")
+                    && warning.ends_with(why),
+                "{warning}"
+            );
+        }
+    }
 }

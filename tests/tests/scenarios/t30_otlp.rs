@@ -82,30 +82,6 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
     collector.spans(3);
 }
 
-#[test]
-fn t30_a_collector_that_hangs_or_is_gone_holds_no_call_up() {
-    let mut node = Node::new();
-    // A collector that accepts connections and never responds.
-    let at = (node.place().address(4), 4317);
-    let silent = TcpListener::bind(at).expect("the port is free");
-    let endpoint = silent.local_addr().expect("it is bound");
-    node.write_node_file(&format!("{}\n[trace]\notlp = \"http://{endpoint}\"\n", node.default_node_file()));
-    node.start();
-    node.apply(&office_and_carrier(&node, Transport::Udp, 1_000));
-    assert_eq!(calls(&node, 100, FAR_NUMBER), 100);
-    node.settle(100);
-    let complaint = format!("trace.otlp {endpoint}: ");
-    wait::until("the log says so", Duration::from_secs(30), || node.log().contains(&complaint));
-    drop(silent);
-    assert_eq!(calls(&node, 100, FAR_NUMBER), 100);
-    let log = node.log();
-    assert_eq!(log.matches(&complaint).count(), 1, "{log}");
-    assert!(log.contains("4318 that for HTTP"), "{log}");
-    let began = wait::now();
-    assert!(node.stop().success());
-    assert!(began.elapsed() < Duration::from_secs(10), "it does not wait for the collector");
-}
-
 /// Without the field the second try comes after a second.
 #[test]
 fn t30_a_collector_and_a_webhook_get_the_pause_of_their_retry_after() {
@@ -123,7 +99,7 @@ fn t30_a_collector_and_a_webhook_get_the_pause_of_their_retry_after() {
     node.apply(&format!("[[sink]]\nname = \"hook\"\nhttp = \"http://{}/\"\n", places[1]));
     let began = wait::now();
     assert_eq!(calls(&node, 1, FAR_NUMBER), 1);
-    wait::until("both have it", Duration::from_secs(30), || {
+    wait::until("both have it", || {
         let taken = servers.iter().filter(|it| !it.taken().is_empty()).count();
         assert!(taken == 0 || began.elapsed() >= Duration::from_secs(3), "after {:?}", began.elapsed());
         taken == 2
@@ -141,4 +117,36 @@ fn calls(node: &Node, calls: u64, to: &str) -> u64 {
         ..LoadArgs::new(node.sip(), caller(node))
     };
     run(&args).expect("the load can be made").answered
+}
+
+/// The subject is the time that the node takes to stop.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn t30_a_collector_that_hangs_or_is_gone_holds_no_call_up() {
+        let mut node = Node::new();
+        // A collector that accepts connections and never responds.
+        let at = (node.place().address(4), 4317);
+        let silent = TcpListener::bind(at).expect("the port is free");
+        let endpoint = silent.local_addr().expect("it is bound");
+        node.write_node_file(&format!(
+            "{}\n[trace]\notlp = \"http://{endpoint}\"\n",
+            node.default_node_file()
+        ));
+        node.start();
+        node.apply(&office_and_carrier(&node, Transport::Udp, 1_000));
+        assert_eq!(calls(&node, 100, FAR_NUMBER), 100);
+        node.settle(100);
+        let complaint = format!("trace.otlp {endpoint}: ");
+        wait::until("the log says so", || node.log().contains(&complaint));
+        drop(silent);
+        assert_eq!(calls(&node, 100, FAR_NUMBER), 100);
+        let log = node.log();
+        assert_eq!(log.matches(&complaint).count(), 1, "{log}");
+        assert!(log.contains("4318 that for HTTP"), "{log}");
+        let began = wait::now();
+        assert!(node.stop().success());
+        assert!(began.elapsed() < Duration::from_secs(10), "it does not wait for the collector");
+    }
 }

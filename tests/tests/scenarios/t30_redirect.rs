@@ -9,7 +9,6 @@ use tests::record::Record;
 use tests::resources::caller;
 use tests::sipp::{Running, Sipp, Transport};
 
-const PATIENCE: Duration = Duration::from_secs(30);
 /// The document's number, in E.164 form.
 const NUMBER: &str = "+80032555939";
 /// The user part that the server maps it to (PS8).
@@ -80,7 +79,7 @@ impl Stage {
         let mut pstn = Sipp::caller(&dir, "uac", from, to, Transport::Udp)
             .load(10, calls, Duration::from_millis(300), NUMBER)
             .start();
-        let counts = pstn.finish(PATIENCE);
+        let counts = pstn.finish();
         let records = self.node.settle(calls as usize);
         assert!(self.node.get("calls", &[]).is_empty(), "no call, and no slot, is left");
         self.server.stop();

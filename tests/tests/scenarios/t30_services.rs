@@ -3,7 +3,6 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -15,13 +14,11 @@ use tests::record::Record;
 use tests::stack::{Stack, Telephone};
 use tests::{http, small_disk, tone, wait};
 
-use crate::scenarios::t30_contact_centre::await_version;
 use crate::scenarios::t30_flow::{
     AGENT_HERTZ, CALLER_HERTZ, FIRST_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
 };
 use crate::scenarios::t30_identity::{bind, receive};
 
-const PATIENCE: Duration = Duration::from_secs(20);
 const NUMBER: &str = "+12025550100";
 
 /// A node with one number, a caller at a carrier, and an agent.
@@ -34,7 +31,6 @@ pub(crate) struct Desk {
 impl Desk {
     /// `node` is running. The trunk gets these settings, and its number these targets before the agent.
     pub fn new(node: Node, settings: &str, targets: &[String]) -> Desk {
-        await_version(&node);
         let (carrier, agent) = (at(&node, 2), at(&node, 3));
         let targets: String = targets.iter().map(|it| format!("'{it}', ")).collect();
         node.apply(&format!(
@@ -311,9 +307,7 @@ fn assert_survives_its_storage(node: Node) {
     let mut desk = Desk::new(node, "recording.file = 'wav'", &[]);
     desk.call();
     desk.assert_connected();
-    wait::until("the node reports the storage", PATIENCE, || {
-        desk.node.log().contains("a recording can't be stored")
-    });
+    wait::until("the node reports the storage", || desk.node.log().contains("a recording can't be stored"));
     desk.caller.record();
     assert_tone(&desk.caller, AGENT_HERTZ, 5);
     let record = desk.hang_up();

@@ -4,17 +4,15 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use tests::baresip::Telephone;
 use tests::certificate::Authority;
 use tests::node::Node;
 use tests::record::Record;
 use tests::sipp::Transport;
-use tests::{netns, tone};
+use tests::{netns, tone, wait};
 
 use crate::scenarios::t30_audio::assert_heard;
-use crate::scenarios::t30_takeover::await_version;
 use crate::scenarios::t30_tls::section;
 
 const ALICE_HERTZ: f64 = 440.0;
@@ -42,7 +40,6 @@ impl Stage {
         let trace = "\n[trace]\nsound_bytes = 20000000\n";
         node.write_node_file(&format!("{before}listen = [{listen}]\n{after}{tls}{trace}"));
         node.start();
-        await_version(&node);
         Stage { node, authority, media: "" }
     }
 
@@ -61,8 +58,15 @@ impl Stage {
         self.node.apply(&office(&bob.uri(), wish, self.media));
         bob.start();
         let before = self.node.cdrs().len();
-        alice.call(BOB, "127.0.0.1:5061", 5);
-        alice.finish(Duration::from_secs(20));
+        alice.call(BOB, "127.0.0.1:5061");
+        let is_answered =
+            || self.node.calls().unwrap_or_default().iter().any(|call| call["state"] == "answered");
+        wait::until("the call is answered or refused", || is_answered() || self.node.cdrs().len() > before);
+        if is_answered() {
+            alice.talk_and_hang_up(bob);
+        } else {
+            alice.stop();
+        }
         let records = self.node.settle(before + 1);
         bob.stop();
         let ladder = format!("alice:\n{}\nbob:\n{}\n{}", alice.words(), bob.words(), self.node.log_tail());

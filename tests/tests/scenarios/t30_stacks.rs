@@ -11,7 +11,6 @@ use tests::{sippy, tone, wait};
 
 const OFFICE: &str = "+31201110001";
 const BRANCH: &str = "+31201110002";
-const PATIENCE: Duration = Duration::from_secs(20);
 
 #[test]
 fn t30_pjsip_registers_and_sofia_is_known_by_its_address() {
@@ -105,9 +104,7 @@ pub fn assert_two_way_audio(one: &mut Telephone, other: &mut Telephone) {
     one.record();
     other.record();
     for (telephone, own, hertz) in [(&*one, one.hertz, other.hertz), (&*other, other.hertz, one.hertz)] {
-        wait::until("the other's tone is heard", PATIENCE, || {
-            tone::tenths_heard(&telephone.heard(), hertz) >= 5
-        });
+        wait::until("the other's tone is heard", || tone::tenths_heard(&telephone.heard(), hertz) >= 5);
         assert_eq!(tone::tenths_heard(&telephone.heard(), own), 0, "{}", telephone.console.words());
     }
 }

@@ -1,26 +1,20 @@
 //! Two accounts of one trunk are in a call through a floating home whose node is killed: over UDP, TCP, and TLS with
 //! SRTP. Two-way audio resumes without a new registration, and there is one CDR.
 
-use std::time::Duration;
-
 use tempfile::TempDir;
 use tests::baresip::Telephone;
 use tests::certificate::Authority;
 use tests::collector::Collector;
-use tests::http;
 use tests::linphone::Linphone;
-use tests::netns;
-use tests::node::Node;
 use tests::sipp::Transport;
 use tests::trio::{Setup, Trio};
-use tests::{tone, wait};
+use tests::{netns, tone, wait};
 
 use crate::scenarios::t30_tls::section;
 use crate::scenarios::t30_trace::{TraceBuffers, assert_whole};
 
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
-const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
 fn t30_a_call_between_accounts_over_udp_outlives_its_node() {
@@ -71,24 +65,16 @@ fn outlives(transport: Transport) {
     };
     let mut alice = telephone("alice", 5072, 30_200, ALICE_HERTZ);
     let mut bob = telephone("bob", 5076, 30_300, BOB_HERTZ);
-    if transport == Transport::Tls {
-        trio.running().for_each(await_version);
-    }
     bob.start();
-    wait::until("every node knows where Bob is", PATIENCE, || registered(&trio, "bob"));
+    wait::until("every node knows where Bob is", || registered(&trio, "bob"));
 
-    let begun = wait::now();
-    alice.call("+31201110002", &home, 10);
-    let answered = |trio: &Trio| {
-        trio.running().filter_map(|node| node.metric("banyan_calls_answered_total")).sum::<f64>()
-    };
-    wait::until("the call is up", PATIENCE, || answered(&trio) >= 1.0);
+    alice.call("+31201110002", &home);
+    alice.await_tone(BOB_HERTZ, 5);
+    bob.await_tone(ALICE_HERTZ, 5);
     let holder = trio.holder(trio.node(1), 1).expect("somebody holds the home");
     trio.node_mut(holder).kill();
-    // An upper bound on the audio received so far.
-    let before = usize::try_from(begun.elapsed().as_millis() / 100).unwrap_or(usize::MAX);
     assert!(registered(&trio, "bob"), "the others know where Bob is");
-    alice.finish(Duration::from_secs(30));
+    alice.talk_and_hang_up(&bob);
     let records = trio.settle(1);
     bob.stop();
     let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
@@ -96,10 +82,6 @@ fn outlives(transport: Transport) {
     assert!(records[0].answered() && records[0].text("reason") == "BYE", "{}\n{ladder}", records[0].0);
     assert_eq!(records[0].0["account"], 1, "{}", records[0].0);
     assert_ne!(records[0].0["node_start"], records[0].0["node_end"], "{}", records[0].0);
-    for (telephone, hertz) in [(&alice, BOB_HERTZ), (&bob, ALICE_HERTZ)] {
-        let heard = telephone.tenths_heard(hertz);
-        assert!(heard >= before + 10, "{heard} tenths, {before} at most before\n{ladder}");
-    }
     assert!(trio.running().all(|node| !node.log().contains("canary") && !node.log().contains("inline:")));
     trio.assert_no_panic();
     if transport == Transport::Tls {
@@ -137,36 +119,22 @@ fn t30_a_call_between_two_linphones_outlives_its_node() {
     };
     let mut alice = telephone("alice", 5072, 30_200, ALICE_HERTZ);
     let bob = telephone("bob", 5076, 30_300, BOB_HERTZ);
-    wait::until("every node knows both", PATIENCE, || registered(&trio, "alice") && registered(&trio, "bob"));
+    wait::until("every node knows both", || registered(&trio, "alice") && registered(&trio, "bob"));
 
-    let begun = wait::now();
     alice.order(&format!("call sip:+31201110002@{home}"));
     alice.expect_output("Media streams established");
     let holder = trio.holder(trio.node(1), 1).expect("somebody holds the home");
     trio.node_mut(holder).kill();
-    // An upper bound on the audio received so far.
-    let before = usize::try_from(begun.elapsed().as_millis() / 100).unwrap_or(usize::MAX);
-    wait::pass(Duration::from_secs(6));
+    for (telephone, hertz) in [(&alice, BOB_HERTZ), (&bob, ALICE_HERTZ)] {
+        telephone.await_tone(hertz, tone::tenths_heard(&telephone.heard(), hertz) + 20);
+    }
     alice.order("terminate");
     let records = trio.settle(1);
     let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
     assert_eq!(records.len(), 1, "{ladder}");
     assert!(records[0].answered() && records[0].text("hangup_by") == "caller", "{}\n{ladder}", records[0].0);
     assert_ne!(records[0].0["node_start"], records[0].0["node_end"], "{}", records[0].0);
-    for (telephone, hertz) in [(&alice, BOB_HERTZ), (&bob, ALICE_HERTZ)] {
-        let heard = tone::tenths_heard(&telephone.heard(), hertz);
-        assert!(heard >= before + 10, "{heard} tenths, {before} at most before\n{ladder}");
-    }
     trio.assert_no_panic();
-}
-
-/// SRTP needs a command version that can record sequence numbers.
-pub fn await_version(node: &Node) {
-    wait::until("commands are of version 3", PATIENCE, || {
-        let status = http::get(node.http(), "/v1/status").map(|answer| answer.body).unwrap_or_default();
-        let status: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
-        status["apply_version"].as_u64() >= Some(3)
-    });
 }
 
 /// One trunk, its two accounts, and a number for each; only this transport is admitted.

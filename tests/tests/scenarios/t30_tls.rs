@@ -3,23 +3,20 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tests::baresip::Telephone;
 use tests::certificate::Authority;
-use tests::netns;
 use tests::node::Node;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
-use tests::wait;
+use tests::{netns, wait};
 
 use crate::scenarios::t30_audio::assert_heard;
 
 const ALICE_HERTZ: f64 = 440.0;
 const BOB_HERTZ: f64 = 1_100.0;
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Two accounts of one trunk register over TLS, which is all that it admits, and call each other; amid the call the node
 /// gets another certificate.
@@ -44,7 +41,7 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
     let mut alice = telephone("alice", 5072, 30_200, ALICE_HERTZ);
     let mut bob = telephone("bob", 5076, 30_300, BOB_HERTZ);
     bob.start();
-    wait::until("bob is registered", PATIENCE, || {
+    wait::until("bob is registered", || {
         node.get("registrations", &[]).iter().any(|it| it["name"] == "bob" && it["transport"] == "tls")
     });
     let registered = node.get("registrations", &[]);
@@ -52,8 +49,8 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
     assert!(registered[0]["expires_s"].as_u64().is_some_and(|left| left <= 60), "{registered:?}");
     assert!(shown(&authority, "127.0.0.1:5061").contains("CN = first"));
 
-    alice.call("+31201110002", "127.0.0.1:5061", 7);
-    wait::until("the call is up", PATIENCE, || node.metric("banyan_calls_answered_total") == Some(1.0));
+    alice.call("+31201110002", "127.0.0.1:5061");
+    wait::until("the call is up", || node.metric("banyan_calls_answered_total") == Some(1.0));
     reload(&node, &second, &own, "were read again");
     let now = shown(&authority, "127.0.0.1:5061");
     assert!(now.contains("CN = second") && now.contains("Verify return code: 0"), "{now}");
@@ -65,7 +62,7 @@ fn t30_two_telephones_register_and_call_over_tls_while_the_certificate_is_replac
     let said = String::from_utf8_lossy(&check().stderr).into_owned();
     assert!(said.starts_with("node.toml:") && said.contains("sip.tls.key holds no private key"), "{said}");
 
-    alice.finish(Duration::from_secs(20));
+    alice.talk_and_hang_up(&bob);
     let records = node.settle(1);
     bob.stop();
     let ladder = format!("alice:\n{}\nbob:\n{}", alice.words(), bob.words());
@@ -131,9 +128,7 @@ fn t30_the_api_is_served_over_https_with_the_nodes_certificate() {
     ));
     node.spawn();
     let endpoint = format!("https://{}", node.http());
-    wait::until("it serves", PATIENCE, || {
-        node.log().contains(&format!("HTTP on {endpoint}; node 1 is ready"))
-    });
+    wait::until("it serves", || node.log().contains(&format!("HTTP on {endpoint}; node 1 is ready")));
     let (ca, ask) = (authority.file(), ["node", "status", "--endpoint", &endpoint]);
     let ca = ca.to_string_lossy();
     let answer = node.banyan([&ask[..], &["--endpoint-ca", &ca]].concat());
@@ -164,7 +159,7 @@ fn reload(node: &Node, file: &Path, own: &Path, says: &str) {
     fs::copy(file, &next).expect("a copy");
     fs::rename(&next, own).expect("the other file");
     node.process().expect("the node runs").signal(Signal::HUP);
-    wait::until(says, PATIENCE, || node.log().contains(says));
+    wait::until(says, || node.log().contains(says));
 }
 
 /// The output of `openssl s_client` for a server.

@@ -5,7 +5,6 @@ use std::fs;
 use std::net::UdpSocket;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
 use tests::node::Node;
@@ -109,7 +108,7 @@ fn read(file: &Path, fields: &[&str]) -> Vec<Vec<String>> {
 fn t30_a_collector_hears_of_both_legs_under_one_name() {
     let mut node = Node::new();
     let collector = UdpSocket::bind((node.place().address(4), 0)).expect("a port is free");
-    collector.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket has a timeout");
+    collector.set_read_timeout(Some(wait::DEADLINE)).expect("a socket has a timeout");
     let at = collector.local_addr().expect("it is bound");
     node.write_node_file(&format!("{}\n[trace]\nbytes = 0\nhep = \"{at}\"\n", node.default_node_file()));
     node.start();
@@ -249,24 +248,20 @@ fn t30_a_disk_that_fills_up_loses_traces_and_no_call() {
     // Between a tenth and a 32nd of it.
     small_disk::fill_but(&node, 27 << 20);
     let level = |level: f64| {
-        wait::until("the node knows how full its disk is", PATIENCE, || {
+        wait::until("the node knows how full its disk is", || {
             node.metric("banyan_supply_level{of=\"disk\"}") == Some(level)
         });
     };
     level(1.0);
     call(&node);
     assert!(node.settle(1)[0].answered());
-    wait::until("the log says so", PATIENCE, || {
-        node.log().contains("SIP messages of chosen trunks are lost")
-    });
+    wait::until("the log says so", || node.log().contains("SIP messages of chosen trunks are lost"));
     assert!(node.metric("banyan_trace_messages_lost_total") > Some(0.0));
     small_disk::empty(&node);
     level(0.0);
     call(&node);
     let records = node.settle(2);
     assert!(records.iter().all(Record::answered));
-    wait::until("they are written again", PATIENCE, || node.log().contains("written to the disk again"));
+    wait::until("they are written again", || node.log().contains("written to the disk again"));
     assert_eq!(node.log().matches("SIP messages of chosen trunks are lost").count(), 1);
 }
-
-const PATIENCE: Duration = Duration::from_secs(20);

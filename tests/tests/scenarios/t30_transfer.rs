@@ -1,7 +1,6 @@
 //! PJSIP and Sofia-SIP transfer calls through a node. The transferee and the target are telephones of the other stack.
 
 use std::net::{SocketAddr, UdpSocket};
-use std::time::Duration;
 
 use tests::node::Node;
 use tests::stack::{Stack, Telephone};
@@ -81,9 +80,7 @@ fn t30_the_transferee_hears_the_ringing_tone() {
     customer.record();
     agent.console.order(&format!("transfer <sip:{}@{}>", NUMBERS[2], node.sip()));
     // ETSI TR 101 041-2: 425 Hz.
-    wait::until("the ringing tone", Duration::from_secs(20), || {
-        tone::tenths_heard(&customer.heard(), 425.0) >= 5
-    });
+    wait::until("the ringing tone", || tone::tenths_heard(&customer.heard(), 425.0) >= 5);
 }
 
 fn telephones(node: &Node, stacks: [Stack; 3]) -> [Telephone; 3] {

@@ -9,7 +9,6 @@ use std::time::Duration;
 use tests::node::Node;
 use tests::sipp::{Sipp, Transport};
 
-const PATIENCE: Duration = Duration::from_secs(30);
 const PASSWORD: &str = "canary-alice";
 
 /// A trunk whose accounts may come from anywhere, and one that is known by its address.
@@ -112,7 +111,7 @@ fn t40_svcrack_guesses_no_further_than_the_ban() {
     .load(1, 1, Duration::ZERO, "alice")
     .options(&["-au", "alice", "-ap", PASSWORD])
     .start();
-    assert_eq!(telephone.finish(PATIENCE).successful, 1, "{}", telephone.errors());
+    assert_eq!(telephone.finish().successful, 1, "{}", telephone.errors());
     assert!(scene.node.get("registrations", &[]).iter().any(|it| it["name"] == "alice"));
     assert!(!scene.node.log().contains(PASSWORD), "{}", scene.node.log_tail());
 }

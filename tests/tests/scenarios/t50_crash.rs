@@ -16,11 +16,13 @@ fn t50_a_node_killed_under_load_keeps_every_promise() {
     let seed = seed();
     println!("BANYAN_SEED={seed} replays these moments");
     let mut rng = Rng::from_u64(seed);
-    let mut node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 5_000));
-    let mut callees = Sipp::callee(node.dir(), "callee", callee(&node), Transport::Udp).start();
+    let mut node = Node::on_disk(|node| office_and_carrier(node, Transport::Udp, 5_000));
+    let callees = Sipp::callee(node.dir(), "callee", callee(&node), Transport::Udp).start();
     // More calls than the kills need; SIPp is stopped after the last restart.
     let mut callers = Sipp::caller(node.dir(), "caller", caller(&node), node.sip(), Transport::Udp)
         .load(100, 1_000_000, Duration::from_millis(1_500), FAR_NUMBER)
+        // A slow node gets fewer calls, so that no backlog outlasts the retransmissions of a BYE.
+        .options(&["-l", "200"])
         .start();
 
     for kill in 1..=kills {
@@ -33,7 +35,7 @@ fn t50_a_node_killed_under_load_keeps_every_promise() {
     let counts = callers.stop();
     println!("{counts:?}");
     let records = node.settle(0);
-    callees.stop();
+    drop(callees);
     assert_kept(&callers, &records);
     assert!(!node.log().contains("panicked"), "{}", node.log_tail());
 
@@ -45,7 +47,7 @@ fn t50_a_node_killed_under_load_keeps_every_promise() {
     let mut callers = Sipp::caller(&dir, "caller", caller(&node), node.sip(), Transport::Udp)
         .load(20, 40, Duration::from_millis(200), FAR_NUMBER)
         .start();
-    let counts = callers.finish(Duration::from_secs(40));
+    let counts = callers.finish();
     callees.stop();
     assert_eq!((counts.successful, counts.failed), (40, 0), "{}", callers.errors());
     assert_eq!(callers.logged().iter().filter(|line| line.contains("answered ")).count(), 40);

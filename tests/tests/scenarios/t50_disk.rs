@@ -9,14 +9,13 @@ use tests::node::Node;
 use tests::record::Record;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::{Sipp, Transport};
-use tests::small_disk;
-use tests::wait;
+use tests::{small_disk, wait};
 
 #[test]
 fn t50_a_disk_that_is_full_at_the_start_is_one_sentence_and_exit_1() {
     let mut node = Node::new();
     small_disk::start(&mut node, "64k");
-    let status = node.wait_end(Duration::from_secs(30));
+    let status = node.wait_end();
     let log = node.log();
     assert_eq!(status.and_then(|status| status.code()), Some(1), "{log}");
     assert!(log.to_lowercase().contains("space"), "the sentence says what is missing: {log}");
@@ -35,7 +34,7 @@ fn t50_a_disk_that_fills_up_ends_readiness_or_the_process_but_no_promise() {
     let mut noticed = false;
     for round in 0..40 {
         load(&node, &format!("full-{round}"), 200, 1_000);
-        noticed = !node.ready() || node.wait_end(Duration::ZERO).is_some();
+        noticed = !node.ready() || node.ended().is_some();
         if noticed {
             break;
         }
@@ -43,7 +42,7 @@ fn t50_a_disk_that_fills_up_ends_readiness_or_the_process_but_no_promise() {
     let log = node.log();
     assert!(noticed, "40,000 calls on a full disk and still ready; the log ends:\n{}", node.log_tail());
     assert!(!log.contains("panicked"), "{log}");
-    if let Some(status) = node.wait_end(Duration::ZERO) {
+    if let Some(status) = node.ended() {
         assert_ne!(status.code(), Some(0), "{log}");
         assert!(log.to_lowercase().contains("space"), "the sentence says what is missing: {log}");
     }
@@ -51,8 +50,9 @@ fn t50_a_disk_that_fills_up_ends_readiness_or_the_process_but_no_promise() {
 
 #[test]
 fn t50_a_log_torn_at_any_byte_of_its_end_is_cut_and_carried_on() {
-    let mut node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
+    let mut node = Node::on_disk(|node| office_and_carrier(node, Transport::Udp, 1_000));
     load(&node, "whole", 100, 200);
+    node.settle(200);
     let before = records(&mut node);
     node.kill();
     let (path, bytes) = last_segment(&node.data_dir());
@@ -74,7 +74,7 @@ fn t50_a_log_torn_at_any_byte_of_its_end_is_cut_and_carried_on() {
 
 #[test]
 fn t50_a_log_damaged_in_its_middle_is_never_a_panic() {
-    let mut node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
+    let mut node = Node::on_disk(|node| office_and_carrier(node, Transport::Udp, 1_000));
     load(&node, "whole", 100, 200);
     node.kill();
     let (path, bytes) = last_segment(&node.data_dir());
@@ -88,7 +88,7 @@ fn t50_a_log_damaged_in_its_middle_is_never_a_panic() {
         }
         fs::write(&path, &damaged).expect("the segment is writable");
         node.spawn();
-        let ended = wait::for_some(Duration::from_secs(30), || match node.wait_end(Duration::ZERO) {
+        let ended = wait::for_some(|| match node.ended() {
             Some(status) => Some(Some(status)),
             None => node.ready().then_some(None),
         });
@@ -107,14 +107,13 @@ fn t50_a_log_damaged_in_its_middle_is_never_a_panic() {
 fn load(node: &Node, name: &str, rate: u32, calls: u32) {
     let dir = node.dir().join(name);
     fs::create_dir_all(&dir).expect("a directory for the load");
-    let mut callees = Sipp::callee(&dir, "callee", callee(node), Transport::Udp).start();
+    let _callees = Sipp::callee(&dir, "callee", callee(node), Transport::Udp).start();
     let mut callers = Sipp::caller(&dir, "caller", caller(node), node.sip(), Transport::Udp)
         .load(rate, calls, Duration::from_millis(100), FAR_NUMBER)
         // An answer that can't be committed is not sent, so a ringing caller needs its own timeout.
         .options(&["-timeout", "20", "-recv_timeout", "20000"])
         .start();
-    callers.finish(Duration::from_secs(150));
-    callees.stop();
+    callers.finish();
 }
 
 fn records(node: &mut Node) -> Vec<Record> {

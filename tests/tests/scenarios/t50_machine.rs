@@ -7,15 +7,12 @@ use std::time::Duration;
 use rustix::net::{self, AddressFamily, SocketType};
 use rustix::process::Signal;
 use tests::node::Node;
-use tests::orders::{Load, answer_to_an_invite, invite, office_at};
+use tests::orders::{Load, answer_to_an_invite, held_office_calls, invite, office_at};
 use tests::shortage::{self, Clock};
 use tests::{http, small_disk, wait};
 
-const PATIENCE: Duration = Duration::from_secs(30);
 /// The size of the node's file system. A log segment takes 16 MiB, and the next is made in advance.
 const DISK: u64 = 96 << 20;
-/// Duration of the calls that are up during the fault.
-const HOLD_S: f64 = 9.0;
 
 /// An unroutable number; its refusal is written to disk too.
 const NOBODY: &str = "+31209999999";
@@ -28,7 +25,7 @@ fn readiness(node: &Node) -> (u16, String) {
 
 /// Asserts that `/readyz` reports `ready` and that new calls are refused with `reason`.
 fn assert_refuses(node: &Node, pbx: &UdpSocket, ready: &str, reason: &str) {
-    wait::until(ready, PATIENCE, || readiness(node) == (503, format!("not ready: {ready}\n")));
+    wait::until(ready, || readiness(node) == (503, format!("not ready: {ready}\n")));
     let answer = answer_to_an_invite(pbx, node.sip());
     assert!(answer.starts_with("SIP/2.0 503 "), "{answer}");
     assert!(answer.contains(reason) && answer.contains("\r\nRetry-After: "), "{answer}");
@@ -48,12 +45,13 @@ fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are
     let pbx = SocketAddr::from((node.place().address(202), 5080));
     node.apply(&office_at(pbx));
     let caller = UdpSocket::bind((pbx.ip(), 5090)).expect("the PBX has more than one port");
-    let load = Load::start(node.sip(), pbx, (5, 50), HOLD_S);
-    wait::until("the calls are up", PATIENCE, || node.metric("banyan_calls_answered_total") >= Some(5.0));
+    let placed = wait::now();
+    let calls = held_office_calls(node.sip(), pbx, 5);
+    let answered = wait::now();
 
     // A warning comes first, while calls are still taken.
     small_disk::fill_but(&node, DISK / 16);
-    wait::until("the disk is low", PATIENCE, || level(&node, "disk") == 1.0);
+    wait::until("the disk is low", || level(&node, "disk") == 1.0);
     assert!(node.ready() && node.log().contains("little is left"), "{}", node.log_tail());
     small_disk::fill(&node);
     assert_refuses(&node, &caller, TAKES_NO_MORE, TAKES_NO_MORE);
@@ -78,20 +76,26 @@ fn t50_a_machine_that_lacks_something_refuses_new_calls_and_keeps_those_that_are
     // An hour forth, and two back.
     for (count, seconds) in [(1.0, 3_600), (2.0, -3_600)] {
         clock.turn(seconds);
-        wait::until("the jump is seen", PATIENCE, || node.metric("banyan_clock_jumps_total") >= Some(count));
+        wait::until("the jump is seen", || node.metric("banyan_clock_jumps_total") >= Some(count));
         assert!(node.ready());
     }
     let process = node.process().expect("it runs");
-    process.signal(Signal::STOP);
+    process.pause();
     wait::pass(Duration::from_secs(3));
     process.signal(Signal::CONT);
-    wait::until("it is seen", PATIENCE, || node.metric("banyan_stood_still_total") >= Some(1.0));
+    wait::until("it is seen", || node.metric("banyan_stood_still_total") >= Some(1.0));
 
-    let figures = load.figures();
-    assert_eq!((&figures["completed"], &figures["failed"]), (&5.into(), &serde_json::json!({})), "{figures}");
+    let held_s_min = answered.elapsed().as_secs_f64() - 1.0;
+    let report = calls.hang_up();
+    assert_eq!((report.completed, report.failures()), (5, 0), "{report:?}");
+    let held_s_max = placed.elapsed().as_secs_f64() + 1.0;
     for record in node.settle(5).iter().filter(|record| record.answered()) {
         let ms = record.0["duration_ms"].as_f64().unwrap_or_default();
-        assert!((ms / 1_000.0 - HOLD_S).abs() < 4.0, "no clock makes a call longer: {}", record.0);
+        assert!(
+            (held_s_min..held_s_max).contains(&(ms / 1_000.0)),
+            "no clock makes a call longer: {}",
+            record.0
+        );
     }
     assert!(!node.log().contains("panicked"), "{}", node.log_tail());
 }
@@ -106,19 +110,17 @@ fn t50_a_disk_that_hangs_or_becomes_read_only_ends_no_call() {
     let caller = UdpSocket::bind((pbx.ip(), 5090)).expect("the PBX has more than one port");
     // A separate socket, because its responses arrive late.
     let other = UdpSocket::bind((pbx.ip(), 5091)).expect("and another");
-    let load = Load::start(node.sip(), pbx, (5, 50), 5.0);
-    wait::until("the calls are up", PATIENCE, || node.metric("banyan_calls_answered_total") >= Some(5.0));
+    let calls = held_office_calls(node.sip(), pbx, 5);
     small_disk::freeze(&node, true);
     // The stall is detected only once a write is attempted.
     invite(&other, node.sip(), NOBODY);
     assert_refuses(&node, &caller, "the disk does not answer", TAKES_NO_MORE);
     small_disk::freeze(&node, false);
     node.wait_ready();
-    let figures = load.figures();
-    assert_eq!((&figures["completed"], &figures["failed"]), (&5.into(), &serde_json::json!({})), "{figures}");
+    let report = calls.hang_up();
+    assert_eq!((report.completed, report.failures()), (5, 0), "{report:?}");
 
-    let _load = Load::start(node.sip(), pbx, (5, 50), 60.0);
-    wait::until("the calls are up", PATIENCE, || node.metric("banyan_calls_answered_total") >= Some(10.0));
+    let _calls = held_office_calls(node.sip(), pbx, 5);
     small_disk::damage(&node);
     invite(&other, node.sip(), NOBODY);
     assert_refuses(&node, &caller, "the disk is read-only", TAKES_NO_MORE);
@@ -170,7 +172,7 @@ fn t50_a_sip_peer_that_does_not_read_loses_its_connection_and_no_call_waits() {
 /// Sends requests without reading. The node first stops reading them, then closes the connection.
 fn ask_until_it_ends(client: &mut TcpStream, question: &str) {
     let (mut sent, mut is_full) = (0, false);
-    wait::until("its connection ends", 2 * PATIENCE, || {
+    wait::until("its connection ends", || {
         loop {
             match client.write(&question.as_bytes()[sent..]) {
                 Ok(more) => sent = (sent + more) % question.len(),

@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::UdpSocket;
 use std::process::Command;
-use std::time::Duration;
 
 use tests::node::{Node, binary};
 use tests::resources::office_and_carrier;
@@ -14,7 +13,7 @@ fn t50_a_taken_port_is_one_sentence_and_exit_1() {
     let mut node = Node::new();
     let taken = UdpSocket::bind(node.sip()).expect("the address is free");
     node.spawn();
-    let status = node.wait_end(Duration::from_secs(30));
+    let status = node.wait_end();
     let log = node.log();
     assert_eq!(status.and_then(|status| status.code()), Some(1), "{log}");
     assert!(log.contains(&node.sip().to_string()), "the sentence names the address: {log}");
@@ -32,7 +31,7 @@ fn t50_a_wrong_key_in_the_node_file_is_named_with_its_place_and_exit_2() {
     node.write_node_file(&wrong);
     let line = 1 + wrong.lines().position(|line| line.starts_with("domian")).unwrap_or_default();
     node.spawn();
-    let status = node.wait_end(Duration::from_secs(30));
+    let status = node.wait_end();
     let log = node.log();
     assert_eq!(status.and_then(|status| status.code()), Some(2), "{log}");
     assert!(log.contains(&format!("node.toml:{line}:1: ")), "file:line:column: {log}");

@@ -15,7 +15,6 @@ use tests::place::Place;
 use tests::shortage::Clock;
 use tests::{http, netns, source, wait};
 
-const PATIENCE: Duration = Duration::from_secs(30);
 /// The network that the samples were made on, without its last number.
 const THEN: &str = "127.0.27.";
 /// The password of the user in the samples of 0.3.
@@ -69,7 +68,7 @@ impl Sample {
         for node in &self.nodes {
             // Outbound registrations appear after a moment, and requests fail during an election.
             let mut lost = Vec::new();
-            wait::for_some(PATIENCE, || {
+            wait::for_some(|| {
                 lost.clear();
                 self.compare_listings(node, &mut lost);
                 self.compare_others(node, &mut lost);
@@ -245,7 +244,7 @@ fn assert_data_opens(release: &str) {
     killed.assert_whole();
     let node = &killed.nodes[0];
     for call in killed.expected["calls"].as_array().expect("calls were up at the kill") {
-        wait::until(&format!("call {} is live or has a CDR", call["id"]), PATIENCE, || {
+        wait::until(&format!("call {} is live or has a CDR", call["id"]), || {
             let known = [node.calls().unwrap_or_default(), list(node, &["get", "cdrs"])].concat();
             known.iter().any(|known| known["id"] == call["id"])
         });
@@ -255,7 +254,7 @@ fn assert_data_opens(release: &str) {
 fn assert_backup_is_restored(release: &str) {
     let mut sample = Sample::open(release, "backup", 1);
     let node = &sample.nodes[0];
-    wait::until("the new cluster has raised its version", PATIENCE, || {
+    wait::until("the new cluster has raised its version", || {
         get_json(node, "/v1/status")["apply_version"] == APPLY_VERSION
     });
     let restored = node.banyan(["restore", "sample.backup"]);

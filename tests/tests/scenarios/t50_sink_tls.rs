@@ -4,7 +4,6 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
 use tests::certificate::Authority;
@@ -98,7 +97,7 @@ fn compare(node: &Node, database: &Database, cases: &[(&str, Option<bool>)]) {
             "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 's{at}'"
         );
         let mut shown = Value::Null;
-        let found = wait::for_some(Duration::from_secs(30), || {
+        let found = wait::for_some(|| {
             if let Some(ssl) = database.ask(&query).first() {
                 return Some(Some(ssl == "t"));
             }

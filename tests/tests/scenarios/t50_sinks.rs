@@ -68,7 +68,7 @@ fn t50_a_partitioned_table_in_a_latin1_database_gets_each_record_once() {
          Contact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n"
     );
     let carrier = UdpSocket::bind(callee(&node)).expect("the port is free");
-    carrier.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    carrier.set_read_timeout(Some(wait::DEADLINE)).expect("a timeout");
     socket.send_to(invite.as_bytes(), to).expect("sent");
     let mut buffer = [0; 4_096];
     let fields = loop {
@@ -117,10 +117,9 @@ fn t50_files_on_a_full_disk_go_on_when_there_is_room_and_have_each_record_once()
     await_delivered(&node, 20);
     // Room for some of the next records, and for a part of one.
     small_disk::fill_folder(&node, "records", 64 << 10);
-    // A busy machine may refuse some before they are calls.
-    assert!(place(&node, 150).answered > 75);
+    calls(&node, 150);
     await_error(&node, "make room on node 1");
-    let made = node.settle(95).len() as u64;
+    let made = node.settle(170).len() as u64;
     small_disk::empty_folder(&node, "records");
     await_delivered(&node, made);
     let mut numbers = Vec::new();
@@ -144,7 +143,7 @@ fn t50_calls_do_not_notice_a_sink_that_hangs() {
         node.dir().join("records").display()
     ));
     calls(&node, 100);
-    wait::until("the other sink has all", PATIENCE, || described(&node, "other")["delivered_seq"] == 100);
+    wait::until("the other sink has all", || described(&node, "other")["delivered_seq"] == 100);
     let hung = described(&node, "billing");
     assert!(hung["behind"] == 100 && hung["delay_s"].as_i64() >= Some(0), "{hung}");
 }
@@ -165,7 +164,7 @@ fn t50_not_every_secured_database_is_believed() {
     await_delivered(&node, 0);
     let secured =
         "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 'banyan'";
-    wait::until("the connection is secured", PATIENCE, || database.ask(secured) == ["t"]);
+    wait::until("the connection is secured", || database.ask(secured) == ["t"]);
     node.kill();
     let other = tempfile::tempdir().expect("a directory");
     start_believing(&mut node, Authority::new(other.path()).file());
@@ -199,7 +198,7 @@ fn place(node: &Node, calls: u64) -> Report {
 
 #[track_caller]
 fn await_error(node: &Node, words: &str) {
-    wait::until(words, PATIENCE, || {
+    wait::until(words, || {
         let shown = described(node, "billing");
         shown["state"] == "failing"
             && shown["last_error"]["message"].as_str().is_some_and(|it| it.contains(words))
@@ -207,7 +206,7 @@ fn await_error(node: &Node, words: &str) {
 }
 
 fn await_delivered(node: &Node, number: u64) {
-    wait::until("the sink has all", PATIENCE, || {
+    wait::until("the sink has all", || {
         let shown = described(node, "billing");
         shown["delivered_seq"] == number && shown["state"] == "delivering"
     });
@@ -217,5 +216,3 @@ fn described(node: &Node, sink: &str) -> Value {
     let answer = tests::http::get(node.http(), &format!("/v1/sinks/{sink}?describe=true"));
     answer.ok().and_then(|answer| serde_json::from_str(&answer.body).ok()).unwrap_or_default()
 }
-
-const PATIENCE: Duration = Duration::from_secs(60);

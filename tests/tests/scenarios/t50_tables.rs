@@ -1,6 +1,5 @@
 //! Changes that need many chunks: through a leader's death, a backup, and lists.
 
-use std::time::Duration;
 use std::{fs, thread};
 
 use tests::node::Node;
@@ -29,11 +28,11 @@ fn t50_a_large_change_outlives_the_leader_and_is_never_seen_in_part() {
     thread::scope(|scope| {
         let apply = scope.spawn(|| said(trio.node(asked), &["apply", "-f", "all.toml"]));
         // The rows take about 600 KB.
-        wait::until("some chunks are committed", Duration::from_secs(90), || {
+        wait::until("some chunks are committed", || {
             written(&trio) >= before + 60_000.0 || apply.is_finished()
         });
         trio.node(leader).process().expect("it runs").signal(rustix::process::Signal::KILL);
-        wait::until("the change is answered", Duration::from_secs(90), || {
+        wait::until("the change is answered", || {
             assert!([0, 20_000].contains(&count(trio.node(other), "numbers")));
             apply.is_finished()
         });
@@ -42,7 +41,7 @@ fn t50_a_large_change_outlives_the_leader_and_is_never_seen_in_part() {
     trio.node_mut(leader).kill();
     trio.node_mut(leader).start();
     for node in trio.running() {
-        wait::until("every node has all", Duration::from_secs(30), || count(node, "numbers") == 20_000);
+        wait::until("every node has all", || count(node, "numbers") == 20_000);
     }
     trio.assert_no_panic();
 }

@@ -3,15 +3,16 @@
 
 use std::cell::Cell;
 use std::net::{SocketAddr, UdpSocket};
-use std::time::Duration;
 
+use peer::load::{LoadArgs, Report};
 use serde_json::{Value, json};
 use tests::digest::Device;
-use tests::length;
+use tests::held_calls::HeldCalls;
 use tests::orders::Load;
+use tests::record::Record;
 use tests::sipp::{Running, Sipp, Transport};
 use tests::trio::{Setup, Trio, items};
-use tests::wait;
+use tests::{length, wait};
 
 const LINE: &str = "+31201110001";
 const RECEPTION: &str = "+31207654321";
@@ -68,7 +69,7 @@ impl House {
         let answer = device.answer(&challenge, "REGISTER", 1) + &lines;
         device.send(self.trio.home(1), "REGISTER", &format!("line-{number}"), &call, 2, &answer);
         device.expect("SIP/2.0 200");
-        wait::until("every node knows of it", Duration::from_secs(10), || {
+        wait::until("every node knows of it", || {
             let bound = |id: u8| {
                 let all = items(self.trio.node(id), "registrations");
                 all.iter().any(|it| it["name"] == format!("line-{number}").as_str())
@@ -100,6 +101,24 @@ impl House {
     fn calls(&self, count: u32, rate: u32, hold_s: f64) -> Value {
         Load::start_to(LINE, self.trio.home(2), self.trio.pbx(), (count, rate), hold_s).figures()
     }
+
+    /// Two calls, of which the first stays up until the second is answered or refused.
+    fn two_calls_at_once(&self) -> Report {
+        let to_line = LoadArgs::new(self.trio.home(2), self.trio.pbx());
+        let calls =
+            HeldCalls::start(LoadArgs { calls: 2, to: LINE.to_owned(), from: LINE.to_owned(), ..to_line });
+        calls.await_final_responses(2);
+        calls.hang_up()
+    }
+
+    /// Whether most of the last `count` calls have waited in vain for their first target.
+    fn have_waited(&self, count: usize) -> bool {
+        let mut records = self.trio.settle(count);
+        records.sort_by_key(Record::seq);
+        let timed_out =
+            records.iter().rev().take(count).filter(|record| record.0["attempts"][0]["status"] == 408);
+        timed_out.count() * 2 > count
+    }
 }
 
 impl Callee {
@@ -124,7 +143,7 @@ fn resources(trio: &Trio, concurrent: u32, fails_over: bool) -> String {
          account = [{{ username = \"line-1\", password = \"{PASSWORD}\" }}, {{ username = \"line-2\", password = \
          \"{PASSWORD}\" }}]\n\
          [trunk.access]\nnetworks = [{}]\nauth = [\"digest\"]\n[trunk.media]\nmode = \"direct\"\n\
-         [trunk.limits]\nconcurrent = {concurrent}\n{limits}[trunk.timers]\nno_response = \"1s\"\n[trunk.probe]\ninterval = \"0s\"\n\
+         [trunk.limits]\nconcurrent = {concurrent}\n{limits}[trunk.probe]\ninterval = \"0s\"\n\
          [trunk.delivery]\ntargets = [\"account:1\", \"account:2\"]\n{failover}\n\
          [[trunk]]\nname = \"reception\"\ntenant = \"house\"\n[trunk.access]\nnetworks = [\"{}/32\"]\n\
          auth = [\"address\"]\n[trunk.media]\nmode = \"direct\"\n[trunk.limits]\nconcurrent = 10000\n{limits}\
@@ -155,9 +174,12 @@ fn t60_kw1_kw3_accounts_die_in_turn_and_every_call_reaches_the_other() {
                 "account {dead} is {how:?}: {figures}"
             );
             // A silent account is given `no_response` before the other is tried.
-            let waited = figures["pdd_ms"]["p50"].as_f64().unwrap_or_default() >= 1_000.0;
+            let waited = house.have_waited(count as usize);
             let silent = matches!(how, How::Silent | How::Gone) && dead == 1;
             assert_eq!(waited, silent, "account {dead} is {how:?}: {figures}");
+            if silent {
+                assert!(figures["pdd_ms"]["p50"].as_f64() >= Some(4_000.0), "{figures}");
+            }
             drop((ill, well));
             if how == How::Unregistered {
                 house.register(dead, 3_600);
@@ -181,18 +203,14 @@ fn t60_kw4_kw6_with_both_accounts_dead_or_the_trunk_full_the_failover_target_is_
     // One slot: of two calls the first holds it.
     house.trio.node(1).apply(&resources(&house.trio, 1, true));
     let (reception, line) = (house.callee(house.reception(), "callee"), house.becomes(1, How::Alive));
-    let figures = house.calls(2, 4, 2.0);
-    assert_eq!((figures["completed"].as_u64(), &figures["failed"]), (Some(2), &json!({})), "{figures}");
+    let report = house.two_calls_at_once();
+    assert_eq!((report.completed, report.failures()), (2, 0), "{report:?}");
     assert_eq!((line.had(), reception.had()), (1, 1));
 
     house.trio.node(1).apply(&resources(&house.trio, 1, false));
     let (reception, line) = (house.callee(house.reception(), "callee"), house.becomes(1, How::Alive));
-    let figures = house.calls(2, 4, 2.0);
-    assert_eq!(
-        (figures["completed"].as_u64(), &figures["failed"]),
-        (Some(1), &json!({"486": 1})),
-        "{figures}"
-    );
+    let report = house.two_calls_at_once();
+    assert_eq!((report.completed, json!(report.failed)), (1, json!({"486": 1})), "{report:?}");
     assert_eq!((line.had(), reception.had()), (1, 0));
     house.trio.node(1).apply(&resources(&house.trio, 10_000, false));
     let figures = house.calls(2, 4, 0.2);
@@ -224,23 +242,25 @@ fn kw27_an_account_that_does_not_answer_options_is_tried_last_until_it_does() {
     let waits = || {
         let figures = house.calls(2, 20, 0.2);
         assert_eq!((figures["completed"].as_u64(), &figures["failed"]), (Some(2), &json!({})), "{figures}");
-        figures["pdd_ms"]["p50"].as_f64().unwrap_or_default() >= 1_000.0
+        house.have_waited(2)
     };
     let down = |count: f64| {
-        wait::until("every node knows what is down", Duration::from_secs(20), || {
+        wait::until("every node knows what is down", || {
             house.trio.running().all(|node| node.metric("banyan_targets_down") == Some(count))
         });
     };
-    let (mute, mut second) = (house.becomes(1, How::Silent), answering(2));
+    let (mute, second) = (house.becomes(1, How::Silent), answering(2));
     assert!(waits(), "the twin: nobody has asked the first");
-    let asked = resources(&house.trio, 10_000, true).replace("interval = \"0s\"", "interval = \"400ms\"");
+    let asked = resources(&house.trio, 10_000, true).replace("interval = \"0s\"", "interval = \"2s\"");
     house.trio.node(1).apply(&asked);
     down(1.0);
     assert!(!waits(), "the first is known to be down");
     drop(mute);
-    let mut first = answering(1);
+    let first = answering(1);
     down(0.0);
     assert!(!waits());
-    assert_eq!((first.stop().successful, second.stop().successful), (2, 4));
+    // SIPp counts each OPTIONS as a call that never ends, so it would not stop.
+    wait::until("SIPp has counted all calls", || first.counts().successful + second.counts().successful >= 6);
+    assert_eq!((first.counts().successful, second.counts().successful), (2, 4));
     house.trio.assert_no_panic();
 }

@@ -1,17 +1,16 @@
 //! A tenant that pays in advance: over all nodes its calls never cost more than it has paid, whichever node dies.
 
 use std::process::Output;
-use std::time::Duration;
 
+use peer::load::LoadArgs;
 use serde_json::{Value, json};
+use tests::held_calls::HeldCalls;
 use tests::node::Node;
 use tests::orders::{Load, office};
 use tests::record::Record;
 use tests::trio::{Setup, Trio};
-use tests::{http, wait};
+use tests::{http, length, wait};
 use trunk::Sum;
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The office, with a prepaid tenant and these prices.
 fn prepaid(trio: &Trio, prices: &str) -> String {
@@ -23,17 +22,8 @@ fn prepaid(trio: &Trio, prices: &str) -> String {
 /// Three nodes that know balances, with these resources.
 fn start(setup: &Setup, prices: &str) -> Trio {
     let trio = Trio::start(setup, office);
-    await_balances(trio.node(1));
     trio.node(1).apply(&prepaid(&trio, prices));
     trio
-}
-
-fn await_balances(node: &Node) {
-    wait::until("all nodes know balances", PATIENCE, || {
-        let status = http::get(node.http(), "/v1/status").map(|answer| answer.body).unwrap_or_default();
-        let status: Value = serde_json::from_str(&status).unwrap_or_default();
-        status["apply_version"].as_u64() >= Some(7)
-    });
 }
 
 fn pay(node: &Node, amount: &str, id: &str) -> Output {
@@ -89,33 +79,10 @@ fn t60_a_tenant_calls_for_what_it_has_paid_whichever_node_dies() {
     trio.assert_no_panic();
 }
 
-/// Eight seconds are paid; the node that carries the call dies meanwhile.
-#[test]
-fn t60_a_call_ends_with_its_money_also_after_a_takeover() {
-    let prices = "rates = [{ prefix = \"+31\", per_minute = \"0.60\" }]";
-    let mut trio = start(&Setup { homes: 1, ..Setup::default() }, prices);
-    assert!(pay(trio.node(1), "0.08", "INV-1").status.success());
-    let load = Load::start(trio.home(1), trio.pbx(), (1, 1), 60.0);
-    wait::until("the call is up", PATIENCE, || balance(trio.node(1))["set_aside"] == "0.08");
-    wait::pass(Duration::from_secs(2));
-    let holder = trio.holder(trio.node(1), 1).expect("somebody holds the home");
-    trio.node_mut(holder).kill();
-    let records = trio.settle(1);
-    drop(load);
-    let [record] = &records[..] else { panic!("{records:?}") };
-    assert!(record.answered() && record.text("reason").starts_with("tenant.credit"), "{}", record.0);
-    assert!(record.0["duration_ms"].as_u64() >= Some(7_000), "{}", record.0);
-    assert_eq!((record.text("amount"), record.text("hangup_by")), ("0.08", "system"), "{}", record.0);
-    let node = trio.running().next().expect("a node runs");
-    assert_eq!(balance(node)["balance"], "0");
-    trio.assert_no_panic();
-}
-
 #[test]
 fn t60_what_was_paid_is_in_a_backup() {
     let (mut node, mut other) = (Node::new(), Node::new());
     node.start();
-    await_balances(&node);
     node.apply("[[tenant]]\nname = \"house\"\ncredit = \"0\"\n");
     for (amount, id) in [("5", "INV-1"), ("-1.50", "refund-1")] {
         let output = pay(&node, amount, id);
@@ -135,28 +102,35 @@ fn t60_what_was_paid_is_in_a_backup() {
     assert!(!refused.status.success() && words.contains("write it as 50 or 12.50"), "{words}");
 }
 
-/// 100 calls a second over three nodes, while the leader is killed. Each costs 0.11, and the cap pays for 300.
+/// Calls at three nodes, while the leader is killed. Each costs 0.11, and the cap pays for half of them.
 #[test]
 fn t60_a_daily_cap_is_never_exceeded_while_a_node_dies() {
     let prices = "increments = [60, 60]\nrates = [{ prefix = \"+31\", per_minute = \"0.11\" }]";
     let mut trio = start(&Setup { homes: 3, ..Setup::default() }, prices);
-    trio.node(1).apply("[[tenant]]\nname = \"house\"\ncap_per_day = \"33.05\"\n");
-    // The first load also answers all calls, so it runs longest.
-    let loads = [(1, 0, 260), (2, 10, 170), (3, 20, 170)].map(|(home, offset, calls)| {
-        let from = std::net::SocketAddr::new(trio.pbx().ip(), trio.pbx().port() + offset);
-        Load::start(trio.home(home), from, (calls, 34), 1.0)
+    let (calls_each, rate, cap, spent) = length((40, 10, "6.65", "6.6"), (200, 34, "33.05", "33"));
+    let paid = 3 * calls_each / 2;
+    trio.node(1).apply(&format!("[[tenant]]\nname = \"house\"\ncap_per_day = \"{cap}\"\n"));
+    let _callees =
+        HeldCalls::start(LoadArgs { calls: 0, awaits: u64::MAX, ..LoadArgs::new(trio.home(1), trio.pbx()) });
+    let loads = [1, 2, 3].map(|home| {
+        let from = std::net::SocketAddr::new(trio.pbx().ip(), trio.pbx().port() + 10 * u16::from(home));
+        Load::start(trio.home(home), from, (calls_each, rate), 1.0)
     });
-    wait::until("some is spent", PATIENCE, || {
-        Sum::parse(balance(trio.node(1))["spent_last_day"].as_str().unwrap_or("0")) >= Some(Sum(5_000_000))
+    wait::until("some is spent", || {
+        Sum::parse(balance(trio.node(1))["spent_last_day"].as_str().unwrap_or("0"))
+            >= Some(Sum(length(100_000, 5_000_000)))
     });
     let leader = trio.await_leader();
     trio.node_mut(leader).kill();
     let answered: u64 = loads.map(|load| load.figures()["answered"].as_u64().unwrap()).iter().sum();
     trio.node_mut(leader).start();
-    let records = trio.settle(600);
+    let records = trio.settle(2 * paid as usize);
     let capped =
         records.iter().filter(|it| it.status() == 402 && it.text("reason").starts_with("tenant.cap_per_day"));
-    assert_eq!((answered, billed(&records), capped.count()), (300, 33_000_000, 300));
-    assert!(trio.running().all(|node| balance(node)["spent_last_day"] == "33"));
+    assert_eq!(
+        (answered, billed(&records), capped.count()),
+        (u64::from(paid), i64::from(paid) * 110_000, paid as usize)
+    );
+    assert!(trio.running().all(|node| balance(node)["spent_last_day"] == spent));
     trio.assert_no_panic();
 }

@@ -7,7 +7,6 @@ use peer::Mix;
 use peer::load::{LoadArgs, run};
 use serde_json::Value;
 use tests::carrier::Carrier;
-use tests::length;
 use tests::trio::{Setup, Trio, items};
 use tests::wait;
 
@@ -17,7 +16,6 @@ const CARRIER: u8 = 30;
 const FAR: u8 = 31;
 const PSTN: u8 = 32;
 const DESK: u8 = 21;
-const PATIENCE: Duration = Duration::from_secs(20);
 
 fn resources(trio: &Trio, register: bool) -> String {
     let (carrier, desk) = (trio.peer(CARRIER), trio.peer(DESK));
@@ -37,11 +35,6 @@ fn resources(trio: &Trio, register: bool) -> String {
         desk.ip(),
         numbers.concat()
     )
-}
-
-/// A second's patience on a machine that others use; the default's half under `prove`.
-fn setup(homes: u8) -> Setup {
-    Setup { homes, detect: length(Duration::from_secs(1), Duration::from_millis(500)), ..Setup::default() }
 }
 
 /// Our registrations with the carrier, as a running node knows them.
@@ -84,8 +77,7 @@ fn assert_calls_both_ways(trio: &Trio, carrier: &Carrier) {
     for args in all {
         // A process that another test is just starting has the sockets of the last calls until its `exec`.
         let is_taken = |error: &peer::load::LoadError| matches!(error, peer::load::LoadError::Socket(it) if it.kind() == std::io::ErrorKind::AddrInUse);
-        let ran =
-            wait::for_some(PATIENCE, || Some(run(&args)).filter(|it| !it.as_ref().is_err_and(is_taken)));
+        let ran = wait::for_some(|| Some(run(&args)).filter(|it| !it.as_ref().is_err_and(is_taken)));
         let report = ran.expect("the addresses are free").expect("the calls can be made");
         assert_eq!(report.completed, args.calls, "{}: {:?}\n{}", args.to, report.failed, carrier.tail());
     }
@@ -94,7 +86,7 @@ fn assert_calls_both_ways(trio: &Trio, carrier: &Carrier) {
 /// Waits until these accounts have registered again, after the first `since` bindings; returns the time taken.
 fn until_bound(carrier: &Carrier, since: usize, accounts: &[&str]) -> Duration {
     let begun = wait::now();
-    wait::until("the carrier has them again", PATIENCE, || {
+    wait::until("the carrier has them again", || {
         let bound = carrier.bound();
         let fresh = bound.get(since..).unwrap_or_default();
         accounts.iter().all(|account| fresh.iter().any(|it| it.account == *account))
@@ -107,61 +99,69 @@ fn assert_one_binding_each(carrier: &Carrier) {
     assert!(bound.iter().all(|it| it.count == 1), "{bound:?}\n{}", carrier.tail());
 }
 
-/// Two registrations from two nodes; one of the two dies; the carrier restarts.
-#[test]
-fn fr43_two_registrations_from_two_nodes_outlive_a_node_and_the_carriers_memory() {
-    let mut trio = Trio::start(&setup(3), |trio| resources(trio, false));
-    let mut carrier = Carrier::start(trio.peer(CARRIER), trio.peer(PSTN), trio.peer(FAR));
-    // Control: without `register` no REGISTER is sent.
-    wait::pass(Duration::from_millis(600));
-    assert_eq!((carrier.asked(), ours(&trio).len()), (0, 0));
-    trio.node(1).apply(&resources(&trio, true));
-    wait::until("both are there", PATIENCE, || are_both_there(&trio));
-    let from: Vec<String> = carrier.bound().into_iter().map(|it| it.from).collect();
-    assert!(from.len() == 2 && from[0] != from[1], "{from:?}");
-    assert_calls_both_ways(&trio, &carrier);
-
-    let dies = node_of(&trio, "acct-1");
-    let (asked, since) = (carrier.asked(), carrier.bound().len());
-    trio.node_mut(dies).kill();
-    let took = until_bound(&carrier, since, &["acct-1"]);
-    println!("node {dies} killed: its registration is there again after {took:?}");
-    assert!(took < length(Duration::from_secs(5), Duration::from_secs(2)), "{took:?}");
-    wait::until("both are there, from two nodes", PATIENCE, || are_both_there(&trio));
-    let storm = carrier.asked() - asked;
-    // Each account needs two REGISTERs, for its digest; a refresh of the other may coincide.
-    assert!(storm <= 8, "{storm} REGISTERs");
-    assert_one_binding_each(&carrier);
-    assert_calls_both_ways(&trio, &carrier);
-
-    carrier.down();
-    let (asked, since) = (carrier.asked(), carrier.bound().len());
-    carrier.up();
-    let took = until_bound(&carrier, since, &["acct-1", "acct-2"]);
-    println!("the carrier restarted: both are there again after {took:?}");
-    assert!(carrier.asked() - asked <= 8, "{} REGISTERs", carrier.asked() - asked);
-    assert_calls_both_ways(&trio, &carrier);
-
-    // Without `register`, both bindings are removed.
-    trio.running().next().expect("a node runs").apply(&resources(&trio, false));
-    wait::until("nothing is registered", PATIENCE, || ours(&trio).is_empty());
-    trio.assert_no_panic();
-}
-
 /// Each node's own address: the Contact is another after its death, and takes the place of the former.
 #[test]
 fn a_registration_from_a_dead_nodes_own_address_is_replaced_and_not_joined() {
-    let mut trio = Trio::start(&setup(0), |trio| resources(trio, true));
+    let mut trio = Trio::start(&Setup { homes: 0, ..Setup::default() }, |trio| resources(trio, true));
     let carrier = Carrier::start(trio.peer(CARRIER), trio.peer(PSTN), trio.peer(FAR));
-    wait::until("both are there", PATIENCE, || are_both_there(&trio));
+    wait::until("both are there", || are_both_there(&trio));
     let (dies, stays) = (node_of(&trio, "acct-2"), node_of(&trio, "acct-1"));
     let since = carrier.bound().len();
     trio.node_mut(dies).kill();
     until_bound(&carrier, since, &["acct-2"]);
-    wait::until("both are there, from two nodes", PATIENCE, || are_both_there(&trio));
+    wait::until("both are there, from two nodes", || are_both_there(&trio));
     // The other had no reason to move.
     assert_eq!(node_of(&trio, "acct-1"), stays);
     assert_one_binding_each(&carrier);
     assert_calls_both_ways(&trio, &carrier);
     trio.assert_no_panic();
+}
+
+/// The subject is the time until the registration of a dead node is back.
+mod timed {
+    use super::*;
+
+    /// Two registrations from two nodes; one of the two dies; the carrier restarts.
+    #[test]
+    fn fr43_two_registrations_from_two_nodes_outlive_a_node_and_the_carriers_memory() {
+        let mut trio =
+            Trio::start(&Setup { detect: Duration::from_millis(500), ..Setup::default() }, |trio| {
+                resources(trio, false)
+            });
+        let mut carrier = Carrier::start(trio.peer(CARRIER), trio.peer(PSTN), trio.peer(FAR));
+        // Control: without `register` no REGISTER is sent.
+        wait::pass(Duration::from_millis(600));
+        assert_eq!((carrier.asked(), ours(&trio).len()), (0, 0));
+        trio.node(1).apply(&resources(&trio, true));
+        wait::until("both are there", || are_both_there(&trio));
+        let from: Vec<String> = carrier.bound().into_iter().map(|it| it.from).collect();
+        assert!(from.len() == 2 && from[0] != from[1], "{from:?}");
+        assert_calls_both_ways(&trio, &carrier);
+
+        let dies = node_of(&trio, "acct-1");
+        let (asked, since) = (carrier.asked(), carrier.bound().len());
+        trio.node_mut(dies).kill();
+        let took = until_bound(&carrier, since, &["acct-1"]);
+        println!("node {dies} killed: its registration is there again after {took:?}");
+        assert!(took < Duration::from_secs(2), "{took:?}");
+        wait::until("both are there, from two nodes", || are_both_there(&trio));
+        let storm = carrier.asked() - asked;
+        // Each account needs two REGISTERs, for its digest; a refresh of the other may coincide.
+        assert!(storm <= 8, "{storm} REGISTERs");
+        assert_one_binding_each(&carrier);
+        assert_calls_both_ways(&trio, &carrier);
+
+        carrier.down();
+        let (asked, since) = (carrier.asked(), carrier.bound().len());
+        carrier.up();
+        let took = until_bound(&carrier, since, &["acct-1", "acct-2"]);
+        println!("the carrier restarted: both are there again after {took:?}");
+        assert!(carrier.asked() - asked <= 8, "{} REGISTERs", carrier.asked() - asked);
+        assert_calls_both_ways(&trio, &carrier);
+
+        // Without `register`, both bindings are removed.
+        trio.running().next().expect("a node runs").apply(&resources(&trio, false));
+        wait::until("nothing is registered", || ours(&trio).is_empty());
+        trio.assert_no_panic();
+    }
 }

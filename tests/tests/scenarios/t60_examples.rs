@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::time::Duration;
 
 use tests::node::Node;
 use tests::record::Record;
@@ -13,10 +12,9 @@ use tests::stack::{Account, Stack, Telephone};
 use tests::trio::{Setup, Trio};
 use tests::{baresip, netns, source, tone, wait};
 
-use crate::scenarios::t30_flow::{FIRST_HERTZ, SECOND_HERTZ, assert_tone, await_flows, put_prompt_as};
+use crate::scenarios::t30_flow::{FIRST_HERTZ, SECOND_HERTZ, assert_tone, put_prompt_as};
 use crate::scenarios::t30_stacks::{assert_two_way_audio, hang_up};
 
-const PATIENCE: Duration = Duration::from_secs(20);
 const NEAR_HERTZ: f64 = 440.0;
 const FAR_HERTZ: f64 = 1_100.0;
 const CARRIER: &str = "198.51.100.10";
@@ -155,7 +153,7 @@ fn t60_example_exotel_delivers_over_tcp() {
     caller.console.order(&format!("call <sip:{NUMBER}@{}>", stage.node.sip()));
     caller.console.expect_output("media active");
     caller.record();
-    wait::until("the PBX is heard", PATIENCE, || tone::tenths_heard(&caller.heard(), FAR_HERTZ) >= 10);
+    wait::until("the PBX is heard", || tone::tenths_heard(&caller.heard(), FAR_HERTZ) >= 10);
     caller.console.order("hangup");
     caller.console.expect_output("disconnected");
     let record = stage.record();
@@ -188,7 +186,6 @@ fn t60_example_kwebbl_goes_on_in_its_menu_when_the_node_dies() {
         moved
     });
     trio.running().for_each(|node| put_prompt_as(node, "welcome.wav", 60));
-    trio.running().for_each(await_flows);
     let dir = trio.node(1).dir().to_owned();
     let account = Account { user: "bakery-1", password: "change-me-1", registrar: trio.home(1) };
     let at = (trio.node(1).place().address(40), 5060).into();

@@ -1,20 +1,13 @@
 //! The disk of one voter is full, under load.
 
-use std::time::Duration;
-
 use tests::orders::{Load, office};
 use tests::trio::{Setup, Trio};
-use tests::wait;
-use tests::{http, small_disk};
-
-/// Nothing here asserts a time: a busy machine is no dead node.
-const DETECT: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(30);
+use tests::{http, small_disk, wait};
 
 /// A follower's disk takes no more: the others carry on, and it catches up when there is room.
 #[test]
 fn t60_a_voter_whose_disk_is_full_harms_nobody() {
-    let setup = Setup { detect: DETECT, launcher: small_disk::launcher("400m"), ..Setup::default() };
+    let setup = Setup { launcher: small_disk::launcher("400m"), ..Setup::default() };
     let cluster = Trio::start(&setup, office);
     let leader = cluster.await_leader();
     let full = (1..=3).find(|id| *id != leader).expect("one follows");
@@ -40,7 +33,7 @@ fn t60_a_voter_whose_disk_is_full_harms_nobody() {
     }
     assert!(noticed, "{placed} calls on a full disk and still ready: {}", cluster.node(full).log_tail());
     small_disk::empty(cluster.node(full));
-    wait::until("it is ready again", PATIENCE, || cluster.node(full).ready());
+    wait::until("it is ready again", || cluster.node(full).ready());
     assert_eq!(cluster.settle(placed).len(), placed);
     cluster.assert_no_panic();
 }

@@ -1,8 +1,6 @@
 //! Thousands of calls are up when the node that leads, and holds a third of them, dies: none is lost, every slot stays
 //! taken, and in the end every slot is free.
 
-use std::time::Duration;
-
 use tests::crowd::Crowd;
 use tests::trio::{Setup, Trio, items};
 use tests::{length, wait};
@@ -11,8 +9,8 @@ const HOMES: u8 = 4;
 
 #[test]
 fn t60_the_leader_dies_with_thousands_of_calls_up() {
-    let (each, hold) = length((250, 20), (2_500, 70));
-    let crowd = Crowd { homes: HOMES, each, rate: 75.0, hold: Duration::from_secs(hold) };
+    let each = length(250, 2_500);
+    let crowd = Crowd { homes: HOMES, each, rate: 75.0 };
     let setup = Setup { homes: HOMES, ..Setup::default() };
     let mut trio = Trio::start(&setup, |trio| crowd.resources(trio));
     let calls = crowd.call(&trio);
@@ -23,7 +21,7 @@ fn t60_the_leader_dies_with_thousands_of_calls_up() {
     trio.node_mut(leader).kill();
 
     let survivor = trio.running().next().expect("two run").id();
-    wait::until("the survivors hold every home", Duration::from_secs(30), || {
+    wait::until("the survivors hold every home", || {
         let node = trio.node(survivor);
         (1..=HOMES).all(|home| trio.holder(node, home).is_some_and(|holder| holder != leader))
     });

@@ -17,8 +17,6 @@ use tests::wait;
 
 use crate::scenarios::t30_identity::{Call, bind, line, receive};
 
-const PATIENCE: Duration = Duration::from_secs(30);
-
 /// Two lone nodes, whose files differ in each key of their homes.
 #[test]
 fn t60_what_keys_of_homes_change() {
@@ -58,7 +56,7 @@ fn t60_what_keys_of_homes_change() {
         let homes = items(node, "homes");
         homes.iter().find(|home| home["name"] == "other").map(|home| home["holder"].to_string())
     };
-    wait::until("homes have their nodes", PATIENCE, || holder(one).as_deref() == Some("1"));
+    wait::until("homes have their nodes", || holder(one).as_deref() == Some("1"));
     assert_eq!(holder(two).as_deref(), Some("null"), "nodes");
     let called = |node: &Node| {
         let is_called = |hook: &&str| node.dir().join(format!("{hook}.called")).exists();
@@ -135,7 +133,7 @@ fn t60_nodes_know_each_other_by_certificates() {
     let held = (1..=3).find(|home| trio.holder(trio.node(1), *home) == Some(3)).expect("it holds one");
     let killed = wait::now();
     trio.node_mut(3).kill();
-    wait::until("another has its home", PATIENCE, || trio.holder(trio.node(1), held) != Some(3));
+    wait::until("another has its home", || trio.holder(trio.node(1), held) != Some(3));
     assert!(killed.elapsed() > Duration::from_secs(5), "it was held dead after {:?}", killed.elapsed());
     trio.assert_no_panic();
 }

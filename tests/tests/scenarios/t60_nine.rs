@@ -1,29 +1,24 @@
 //! Nine nodes. Two of different shards die at once, the one that leads among them, then a third: no call is lost, and a tenth takes its share. Nor is one
 //! when a zone of three goes dark.
 
-use std::time::Duration;
-
 use serde_json::Value;
 use tests::crowd::Crowd;
 use tests::trio::{Setup, Trio, items};
 use tests::{length, wait};
 
 const NODES: u8 = 9;
-/// Nothing here asserts a time: a busy machine is no dead node.
-const DETECT: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
-    let (each, hold) = length((20, 58), (200, 90));
-    let crowd = Crowd { homes: NODES, each, rate: 10.0, hold: Duration::from_secs(hold) };
-    let setup = Setup { founders: NODES, homes: NODES, detect: DETECT, shard_size: 3, ..Setup::default() };
+    let each = length(20, 200);
+    let crowd = Crowd { homes: NODES, each, rate: 10.0 };
+    let setup = Setup { founders: NODES, homes: NODES, shard_size: 3, ..Setup::default() };
     let mut cluster = Trio::start(&setup, |trio| crowd.resources(trio));
     await_five_votes(&cluster);
     let calls = crowd.call(&cluster);
 
     let leader = cluster.await_leader();
-    wait::until("shards keep most calls", PATIENCE, || {
+    wait::until("shards keep most calls", || {
         cluster.node(leader).metric("banyan_shard_calls") > Some(crowd.size() as f64 / 2.0)
     });
     let second = voter_besides(&cluster, leader);
@@ -50,9 +45,8 @@ fn t60_nine_nodes_lose_three_and_gain_one_and_no_call_notices() {
 
 #[test]
 fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices() {
-    let crowd =
-        Crowd { homes: NODES, each: length(10, 200), rate: 10.0, hold: Duration::from_secs(length(15, 45)) };
-    let setup = Setup { founders: NODES, homes: NODES, detect: DETECT, ..Setup::default() };
+    let crowd = Crowd { homes: NODES, each: length(10, 200), rate: 10.0 };
+    let setup = Setup { founders: NODES, homes: NODES, ..Setup::default() };
     // By their ids alone, three of the five votes would be in the first.
     let zone = |id: u8| id.div_ceil(3);
     let stands = |file: String, id| {
@@ -60,7 +54,7 @@ fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices() {
     };
     let mut cluster =
         Trio::start_with(&setup, |_, file| (1..=NODES).fold(file, stands), |trio| crowd.resources(trio));
-    wait::until("no zone has more than two of five votes", PATIENCE, || {
+    wait::until("no zone has more than two of five votes", || {
         let rows = items(cluster.node(1), "nodes");
         let mut votes = ["z1", "z2", "z3"]
             .map(|zone| rows.iter().filter(|row| row["voter"] == true && row["zone"] == zone).count());
@@ -79,7 +73,7 @@ fn t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices() {
 fn await_five_votes(cluster: &Trio) {
     let running: Vec<u64> = cluster.running().map(|node| node.id().into()).collect();
     let asked = cluster.running().next().expect("some run");
-    wait::until("five that run vote", PATIENCE, || {
+    wait::until("five that run vote", || {
         let rows = items(asked, "nodes");
         let voters = rows.iter().filter(|row| row["voter"] == true).filter_map(|row| row["id"].as_u64());
         let voters: Vec<u64> = voters.collect();
@@ -103,7 +97,7 @@ fn voter_besides(cluster: &Trio, leader: u8) -> u8 {
 fn await_homes(cluster: &Trio) {
     let running: Vec<u64> = cluster.running().map(|node| node.id().into()).collect();
     let asked = cluster.running().next().expect("some run");
-    wait::until("the survivors hold every floating home", PATIENCE, || {
+    wait::until("the survivors hold every floating home", || {
         let homes = items(asked, "homes");
         let floating = homes.iter().filter(|home| home["kind"] == "floating");
         let holders: Vec<u64> = floating.filter_map(|home| home["holder"].as_u64()).collect();

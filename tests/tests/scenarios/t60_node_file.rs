@@ -19,8 +19,6 @@ use tests::{http, wait};
 
 use crate::scenarios::t30_identity::{Call, bind, line, receive};
 
-const PATIENCE: Duration = Duration::from_secs(20);
-
 /// Keys whose two values another test has, by its name.
 const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     ("[node]", &["zone"], "t60_nine_nodes_in_three_zones_lose_the_leaders_zone_and_no_call_notices"),
@@ -108,6 +106,12 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         "t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention",
     ),
     ("[recording]", &["s3", "s3_region", "s3_key_file"], "t70_a_recording_in_s3_is_one_file_after_a_restart"),
+    ("[overload]", &["calls", "unanswered_calls"], "t50_a_node_sheds_calls_above_the_thresholds_of_its_file"),
+    (
+        "[overload]",
+        &["queue_delay", "scheduling_delay", "commit_delay", "pending_commands"],
+        "configured_thresholds_replace_the_defaults",
+    ),
     ("[records]", &["keep_days", "max_gib"], "old_files_go_whole_once_nobody_needs_them_and_leave_no_gap"),
     ("[http]", &["tls"], "t30_the_api_is_served_over_https_with_the_nodes_certificate"),
     ("[trace]", &["bytes"], "t60_what_keys_of_homes_change"),
@@ -165,7 +169,7 @@ impl Ears {
 
 /// The first of the two servers to receive something.
 fn first<T>(of: &[T; 2], has_received: impl Fn(&T) -> bool) -> String {
-    let found = wait::for_some(PATIENCE, || of.iter().position(&has_received));
+    let found = wait::for_some(|| of.iter().position(&has_received));
     ["the first", "the second"][found.expect("one of them hears something")].to_owned()
 }
 
@@ -246,7 +250,7 @@ fn part(text: &str, after: &str, until: &[char]) -> String {
 /// Whether the node's second port responds to OPTIONS.
 fn second_port(node: &Node) -> String {
     let socket = UdpSocket::bind((caller(node).ip(), 0)).expect("a port is free");
-    socket.set_read_timeout(Some(PATIENCE)).expect("a socket has a timeout");
+    socket.set_read_timeout(Some(wait::DEADLINE)).expect("a socket has a timeout");
     let (from, to) = (socket.local_addr().expect("it is bound"), SocketAddr::new(node.sip().ip(), 5062));
     socket.connect(to).expect("loopback leads there");
     let request = format!(
@@ -263,7 +267,7 @@ fn stranger(node: &Node) -> String {
     let socket = bind((node.place().address(9), 5080).into());
     Call { office: &socket, node: node.sip(), from: "+1", number: FAR_NUMBER, id: "stranger" }.invite("");
     let mut buffer = [0; 2_048];
-    let heard = wait::for_some(PATIENCE, || match socket.recv(&mut buffer) {
+    let heard = wait::for_some(|| match socket.recv(&mut buffer) {
         Ok(length) => Some(String::from_utf8_lossy(&buffer[8..length.min(11)]).into_owned()),
         Err(_) => (node.metric("banyan_drops_total") > Some(0.0)).then(|| "nothing".to_owned()),
     });
@@ -386,11 +390,10 @@ fn of_traces(seen: &mut Seen, both: [&Node; 2], ears: &[Ears; 2]) {
     });
     seen.differs(("[trace]", "disk_mib"), both, ["written", "not written"], |node| {
         // A thread of its own writes them.
-        let patience = Duration::from_secs(if place(node) == 0 { 10 } else { 0 });
-        let is_written = wait::for_some(patience, || {
-            (has(node, "data/traces") || has(node, "elsewhere/traces")).then_some(())
-        })
-        .is_some();
+        let limit = if place(node) == 0 { wait::DEADLINE } else { Duration::ZERO };
+        let is_written =
+            wait::within(limit, || (has(node, "data/traces") || has(node, "elsewhere/traces")).then_some(()))
+                .is_some();
         if is_written { "written" } else { "not written" }.to_owned()
     });
     seen.differs(("[trace]", "sound_bytes"), both, ["kept", "not kept"], |node| {
@@ -437,7 +440,7 @@ fn of_http(seen: &mut Seen, usual: &Node) {
         other.kill();
         other.write_node_file(&(file + "\n[log]\nfilter = \"warn\"\n"));
         other.spawn();
-        wait::until("it serves", PATIENCE, || http::get(at, "/readyz").is_ok_and(|it| it.status == 200));
+        wait::until("it serves", || http::get(at, "/readyz").is_ok_and(|it| it.status == 200));
         allowed(at)
     };
     let rates = [start(7), start(1_000)];

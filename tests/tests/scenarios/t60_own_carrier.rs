@@ -8,19 +8,12 @@ use peer::load::{LoadArgs, run};
 use tests::node::Node;
 use tests::resources::{FAR_NUMBER, caller, office_and_carrier};
 use tests::sipp::Transport;
-use tests::wait;
 
 #[test]
 fn t60_fl9_calls_leave_through_the_customers_own_carrier() {
     let mut node = Node::new();
     let own: SocketAddr = (node.place().address(4), 5070).into();
     node.start();
-    wait::until("every node can read it", Duration::from_secs(20), || {
-        let status =
-            tests::http::get(node.http(), "/v1/status").map(|answer| answer.body).unwrap_or_default();
-        let status: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
-        status["apply_version"].as_u64() >= Some(7)
-    });
     // The shared carrier is down, so a call routed there would fail.
     node.apply(&format!(
         "{}\n[[gateway]]\nname = \"own\"\ntenant = \"house\"\ntargets = [\"sip:{own}\"]\n",

@@ -7,9 +7,8 @@ use peer::Mix;
 use peer::load::{LoadArgs, run};
 use serde_json::Value;
 use tests::carrier::Carrier;
-use tests::http;
 use tests::trio::{Setup, Trio};
-use tests::wait;
+use tests::{http, wait};
 
 const FAR_NUMBER: &str = "+493012345678";
 const FIRST: u8 = 30;
@@ -17,7 +16,6 @@ const SECOND: u8 = 31;
 const FAR: u8 = 32;
 const PSTN: u8 = 33;
 const DESK: u8 = 21;
-const PATIENCE: Duration = Duration::from_secs(10);
 
 fn resources(trio: &Trio, interval: &str) -> String {
     let gateway = |name: &str, at: u8, priority: u8| {
@@ -25,7 +23,7 @@ fn resources(trio: &Trio, interval: &str) -> String {
             "[[gateway]]\nname = \"{name}\"\ntargets = [\"sip:{}\"]\npriority = {priority}\n\
              account = [{{ username = \"acct-1\", password = \"canary-7\" }}]\n\
              [gateway.probe]\ninterval = \"{interval}\"\ndown_after = 3\nup_after = 2\n\
-             [gateway.timers]\nno_response = \"500ms\"\n[gateway.media]\nmode = \"direct\"\n\n",
+             [gateway.media]\nmode = \"direct\"\n\n",
             trio.peer(at)
         )
     };
@@ -63,7 +61,7 @@ fn call(trio: &Trio, by: u8) -> Vec<String> {
 /// Waits until every running node reports `targets` targets as down.
 fn until_down(trio: &Trio, targets: u8) -> Duration {
     let begun = wait::now();
-    wait::until("every node knows", PATIENCE, || {
+    wait::until("every node knows", || {
         trio.running().all(|node| node.metric("banyan_targets_down") == Some(f64::from(targets)))
     });
     begun.elapsed()
@@ -92,7 +90,7 @@ fn kw27_a_carrier_that_does_not_answer_options_gets_calls_when_it_answers_again(
     first.down();
     leads(call(&trio, 1), &[&a, &b]);
     assert_eq!(health(&trio, "first")["state"], "unwatched");
-    trio.node(1).apply(&resources(&trio, "400ms"));
+    trio.node(1).apply(&resources(&trio, "1500ms"));
     println!("down after {:?}", until_down(&trio, 1));
     for by in 1..=3 {
         leads(call(&trio, by), &[&b]);
@@ -107,10 +105,11 @@ fn kw27_a_carrier_that_does_not_answer_options_gets_calls_when_it_answers_again(
     let watcher =
         u8::try_from(health(&trio, "first")["node"].as_u64().expect("a node asks")).expect("its id");
     trio.node_mut(watcher).kill();
-    wait::until("another node asks", PATIENCE, || {
+    wait::until("another node asks", || {
         health(&trio, "first")["node"].as_u64().is_some_and(|node| node != u64::from(watcher))
     });
-    wait::pass(Duration::from_millis(1_500));
+    // Longer than three failed probes would take.
+    wait::pass(Duration::from_secs(6));
     until_down(&trio, 0);
     let downs: usize = trio.nodes.iter().map(|node| node.log().matches("the target is down").count()).sum();
     assert_eq!(downs, 1, "only the carrier that was down");

@@ -2,16 +2,13 @@
 //! after a node failure. If no node holds such an address, its calls are refused.
 
 use std::net::UdpSocket;
-use std::thread;
-use std::time::Duration;
 
-use peer::Mix;
-use peer::load::{LoadArgs, run};
+use peer::load::LoadArgs;
+use tests::held_calls::HeldCalls;
 use tests::orders::{NUMBER, invite};
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
-const PATIENCE: Duration = Duration::from_secs(30);
 /// A number of the trunk whose region publishes an address that no node holds.
 const FAR: &str = "+12065550100";
 
@@ -39,7 +36,7 @@ const NOBODY: u8 = 23;
 
 /// The source and text of the next datagram on a socket.
 fn heard(socket: &UdpSocket) -> (String, String) {
-    socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    socket.set_read_timeout(Some(wait::DEADLINE)).expect("a timeout");
     let mut buffer = [0; 4096];
     let (length, from) = socket.recv_from(&mut buffer).expect("somebody speaks");
     (from.to_string(), String::from_utf8_lossy(&buffer[..length]).into_owned())
@@ -71,12 +68,12 @@ fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
         assert!(ours.iter().all(|line| text.contains(line)), "{text}");
         // A call that is left open would be repeated to a closed port, and the PBX be spared for a while.
         pbx.send_to(busy(&text).as_bytes(), home).expect("loopback takes it");
-        wait::until("the refusal is acknowledged", PATIENCE, || heard(&pbx).1.starts_with("ACK "));
+        wait::until("the refusal is acknowledged", || heard(&pbx).1.starts_with("ACK "));
         // The carrier is answered from where it called.
         assert_eq!(heard(&carrier).0, own.to_string());
 
         invite(&carrier, own, FAR);
-        let refusal = wait::for_some(PATIENCE, || Some(heard(&carrier).1).filter(|it| it.contains(" 503 ")));
+        let refusal = wait::for_some(|| Some(heard(&carrier).1).filter(|it| it.contains(" 503 ")));
         let refusal = refusal.expect("a call that no address can serve is refused");
         assert!(
             refusal.contains("trunk.region: no signalling address of region us is held here"),
@@ -84,23 +81,18 @@ fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
         );
     }
     // Calls go on when their node dies.
-    let (target, listen, callee) = (own, trio.peer(CARRIER), trio.peer(PBX));
-    let load = thread::spawn(move || {
-        let mix = Mix { hold: Duration::from_secs(12), ..Mix::default() };
-        let args = LoadArgs {
-            callee_listen: Some(callee),
-            to: NUMBER.to_owned(),
-            calls: 10,
-            rate: 20.0,
-            mix,
-            ..LoadArgs::new(target, listen)
-        };
-        run(&args).expect("the calls can be made")
+    let calls = HeldCalls::answered(LoadArgs {
+        callee_listen: Some(trio.peer(PBX)),
+        to: NUMBER.to_owned(),
+        calls: 10,
+        rate: 20.0,
+        ..LoadArgs::new(own, trio.peer(CARRIER))
     });
-    let up = || trio.node(holder).metric("banyan_calls_answered_total") >= Some(10.0);
-    wait::until("the calls are up", PATIENCE, up);
     trio.node_mut(holder).kill();
-    let report = load.join().expect("the load ends");
+    wait::until("the calls have moved", || {
+        trio.running().filter_map(|node| node.metric("banyan_rehomed_calls_total")).sum::<f64>() >= 10.0
+    });
+    let report = calls.hang_up();
     assert_eq!((report.answered, report.completed), (10, 10), "{:?}", report.failed);
     let records = trio.settle(10);
     let outside = records.iter().filter(|record| record.0["events"].to_string().contains("outside-region"));

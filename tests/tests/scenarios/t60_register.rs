@@ -8,8 +8,6 @@ use tests::node::Node;
 use tests::trio::{Setup, Trio, items};
 use tests::wait;
 
-use crate::scenarios::t30_takeover::await_version;
-
 const NUMBER: &str = "+31201110001";
 
 fn resources(trio: &Trio) -> String {
@@ -51,18 +49,18 @@ fn kw29_a_registration_and_the_uses_of_nonces_outlive_a_node() {
         assert!(answer.contains("stale=true"), "{answer}");
     }
     for id in 1..=3 {
-        wait::until("each node knows of it", Duration::from_secs(5), || {
+        wait::until("each node knows of it", || {
             items(trio.node(id), "registrations").iter().any(|it| it["name"] == "desk-1")
         });
     }
 
     trio.node_mut(heard_by).kill();
     let other = (1..=3).find(|id| *id != heard_by).expect("two are left");
-    wait::until("another holds its home", Duration::from_secs(20), || {
+    wait::until("another holds its home", || {
         trio.holder(trio.node(other), 1).is_some_and(|holder| holder != heard_by)
     });
     // A call, and no REGISTER since.
-    wait::until("the desk rings", Duration::from_secs(20), || {
+    wait::until("the desk rings", || {
         office.send(homes[0], "INVITE", NUMBER, "call", 1, "");
         desk.receive("INVITE ", Duration::from_millis(500)).is_ok_and(|rings| {
             assert!(rings.starts_with(&format!("INVITE sip:desk-1@{} SIP/2.0", desk.at())), "{rings}");
@@ -80,7 +78,6 @@ fn each_binding_of_an_account_is_listed_restored_and_deleted_by_itself() {
     let [node, restored] = [(); 2].map(|()| {
         let mut node = Node::new();
         node.start();
-        await_version(&node);
         node
     });
     node.apply("[[trunk]]\nname = 'desk'\naccount = [{ username = 'desk-1', password = 'canary-1' }]\naccess.bindings = 3\n");

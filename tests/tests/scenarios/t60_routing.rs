@@ -20,7 +20,7 @@ fn resources(node: &Node) -> String {
     let gateway = |name: &str, last: u8, more: &str| {
         format!(
             "[[gateway]]\nname = \"{name}\"\ntargets = [\"sip:{}\"]\ntariff = \"{name}\"\n[gateway.probe]\ninterval = \"0s\"\n\
-             [gateway.timers]\nno_response = \"1s\"\n{more}\n",
+             {more}\n",
             carrier(node, last)
         )
     };
@@ -62,12 +62,6 @@ fn calls(node: &Node, count: u64, answered_by: u8) -> Report {
 fn t60_calls_leave_through_the_cheapest_carrier_and_the_next_where_it_fails() {
     let mut node = Node::new();
     node.start();
-    wait::until("every node can read it", Duration::from_secs(20), || {
-        let status =
-            tests::http::get(node.http(), "/v1/status").map(|answer| answer.body).unwrap_or_default();
-        let status: Value = serde_json::from_str(&status).unwrap_or_default();
-        status["apply_version"].as_u64() >= Some(8)
-    });
     node.apply(&resources(&node));
 
     let output = node.banyan(["route", "office", FAR_NUMBER, "-o", "json"]);
@@ -148,7 +142,7 @@ fn t60_a_call_that_leads_in_a_circle_through_two_nodes_ends() {
     one.apply(&to(&other, &format!(", \"{}/32\"", office.ip())));
     other.apply(&to(&one, ""));
     let office = UdpSocket::bind(office).expect("the address is free");
-    office.set_read_timeout(Some(Duration::from_secs(30))).expect("a timeout");
+    office.set_read_timeout(Some(wait::DEADLINE)).expect("a timeout");
     invite(&office, one.sip(), FAR_NUMBER);
     let mut buffer = [0; 4096];
     let answer = loop {

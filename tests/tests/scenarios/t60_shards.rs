@@ -1,16 +1,13 @@
 //! Six nodes in two shards: authenticated calls with audio are kept by one shard, can be listed and ended from the
 //! other, and survive their node.
 
-use std::thread;
-use std::time::Duration;
-
-use peer::load::{LoadArgs, Progress, run_with};
-use peer::{Account, Mix};
+use peer::Account;
+use peer::load::LoadArgs;
+use tests::held_calls::HeldCalls;
 use tests::trio::{Setup, Trio, items};
 use tests::{http, wait};
 
 const CALLS: usize = 20;
-const PATIENCE: Duration = Duration::from_secs(30);
 
 fn resources(cluster: &Trio) -> String {
     let carrier = cluster.peer(21);
@@ -41,16 +38,15 @@ fn t60_calls_of_a_shard_are_counted_and_listed_everywhere_and_outlive_their_node
             username: "office".to_owned(),
             password: "correct horse battery".to_owned(),
         }),
-        mix: Mix { hold: Duration::from_secs(9), ..Mix::default() },
         ..LoadArgs::new(cluster.home(1), cluster.peer(20))
     };
-    let load = thread::spawn(move || run_with(&args, &Progress::default().into()));
+    let calls = HeldCalls::start(args);
 
     let asked = cluster.node(elsewhere);
     let answered = || {
         items(asked, "calls").iter().filter(|it| it["state"] == "answered" && it["node"] == holder).count()
     };
-    wait::until("the limit is reached", PATIENCE, || answered() == CALLS && items(asked, "cdrs").len() == 2);
+    wait::until("the limit is reached", || answered() == CALLS && items(asked, "cdrs").len() == 2);
     assert!(asked.metric("banyan_shard_calls") >= Some(5.0), "{:?}", cluster.await_shards());
     let status = cluster.ordered(elsewhere, &["status"]);
     assert!(status.contains("NEW CALLS OF"), "{status}");
@@ -60,17 +56,17 @@ fn t60_calls_of_a_shard_are_counted_and_listed_everywhere_and_outlive_their_node
     assert_eq!(items(asked, &format!("calls?after={id}&limit=14")), all[5..19]);
     assert_eq!(items(asked, "calls?limit=12"), all[8..]);
     let ended = http::request(asked.http(), "DELETE", &format!("/v1/calls/{id}"), "").expect("it answers");
-    wait::until(&format!("the call ends: {}", ended.body), PATIENCE, || answered() == CALLS - 1);
+    wait::until(&format!("the call ends: {}", ended.body), || answered() == CALLS - 1);
 
     cluster.node_mut(holder).kill();
-    let report = load.join().expect("the load ends").expect("the load can be made");
+    calls.await_audio(2 * (CALLS - 1), 50);
+    let report = calls.hang_up();
     // Two beyond the limit, and the one that was ended.
     assert_eq!(
         (report.answered, report.completed, report.failed.values().sum()),
         (20, 19, 3u64),
         "{report:?}"
     );
-    assert!(report.rtp.received * 2 > report.rtp.sent, "most sound was sent after the kill: {report:?}");
     assert_eq!(cluster.settle(CALLS + 2).len(), CALLS + 2);
     cluster.assert_no_panic();
 }

@@ -47,7 +47,7 @@ impl Stage {
             let is_named = lines.contains("name = ");
             let named = if is_named { lines } else { format!("name = \"sink\"\n{lines}") };
             self.node.apply(&format!("[[sink]]\n{named}\n"));
-            let found = wait::for_some(PATIENCE, || look(&self.node)).map(Into::into);
+            let found = wait::for_some(|| look(&self.node)).map(Into::into);
             let sink = if is_named { value } else { "sink" };
             assert!(self.node.banyan(["delete", "sink", sink]).status.success());
             found.unwrap_or_else(|| "nothing".to_owned())
@@ -330,4 +330,3 @@ fn place(node: &Node, calls: u64) {
 const SASL_HANDSHAKE: u8 = 17;
 const API_VERSIONS: u8 = 18;
 const SASL_AUTHENTICATE: u8 = 36;
-const PATIENCE: Duration = Duration::from_secs(30);

@@ -4,19 +4,20 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use peer::Mix;
-use peer::load::{LoadArgs, Report, run};
+use peer::load::{LoadArgs, Progress, Report, run_with};
 use serde_json::Value;
 use tests::kafka::Brokers;
-use tests::length;
 use tests::node::Node;
 use tests::postgres::Database;
 use tests::trio::{Setup, Trio};
-use tests::wait;
 use tests::webhook::{Manner, Webhook};
+use tests::{length, wait};
 
 /// Every record of 10,000 calls under `cargo xtask prove`, with a kill a minute and two stops of the
 /// database.
@@ -36,19 +37,19 @@ fn t60_each_record_reaches_each_sink_while_nodes_die_and_the_database_stops() {
     let records = files.path().join("records");
     trio.node(1).apply(&sinks(&trio, &database, &records, &brokers));
 
-    let calls = length(200, 3_400);
-    let loads: Vec<Load> = (1..=3).map(|home| load(&trio, home, calls)).collect();
+    let loads: Vec<Load> = (1..=3).map(|home| load(&trio, home)).collect();
     for round in 0..length(1, 2) {
-        wait::until("records arrive", PATIENCE, || {
+        wait::until("records arrive", || {
             described(trio.node(1), "billing")["delivered_seq"].as_u64() > Some(20)
         });
         let victim = deliverer(trio.node(1), "billing");
         trio.node_mut(victim).kill();
         println!("round {round}: node {victim}, which delivered, is killed");
-        wait::pass(Duration::from_secs(3));
         await_one_down(trio.node(victim % 3 + 1));
         database.stop();
-        wait::pass(Duration::from_secs(3));
+        wait::until("the sink fails", || {
+            described(trio.node(victim % 3 + 1), "billing")["state"] == "failing"
+        });
         trio.node_mut(victim).start();
         let other = deliverer(trio.node(victim), "stream");
         trio.node_mut(other).kill();
@@ -58,14 +59,14 @@ fn t60_each_record_reaches_each_sink_while_nodes_die_and_the_database_stops() {
         wait::pass(length(Duration::ZERO, Duration::from_secs(50)));
     }
     // An INVITE sent to a dead node's address may never be received, and then has no CDR.
-    let answered: u64 = loads.into_iter().map(|load| load.join().expect("the load ends").answered).sum();
+    let answered: u64 = loads.into_iter().map(|load| finish(load).answered).sum();
     let made = trio.settle(usize::try_from(answered).expect("a small number"));
     let expected: BTreeSet<u64> =
         made.iter().map(|record| record.0["seq"].as_u64().expect("a number")).collect();
     assert_eq!(expected.len(), made.len());
 
     for sink in ["billing", "hook", "archive", "stream"] {
-        wait::until(sink, PATIENCE, || described(trio.node(2), sink)["behind"] == 0);
+        wait::until(sink, || described(trio.node(2), sink)["behind"] == 0);
     }
     let rows = database.ask("SELECT seq FROM calls ORDER BY seq");
     let rows: Vec<u64> = rows.iter().map(|row| row.parse().expect("a number")).collect();
@@ -92,7 +93,7 @@ fn t60_each_record_reaches_each_sink_while_nodes_die_and_the_database_stops() {
 }
 
 fn await_one_down(node: &Node) {
-    wait::until("a node counts as dead", PATIENCE, || node.metric("banyan_nodes_down") == Some(1.0));
+    wait::until("a node counts as dead", || node.metric("banyan_nodes_down") == Some(1.0));
 }
 
 /// One of each kind.
@@ -184,21 +185,28 @@ fn resources(trio: &Trio) -> String {
     )
 }
 
-type Load = JoinHandle<Report>;
+type Load = (Arc<Progress>, JoinHandle<Report>);
 
-fn load(trio: &Trio, home: u8, calls: u64) -> Load {
+/// Stops a load once it has placed its share of the calls.
+fn finish((progress, thread): Load) -> Report {
+    wait::until("enough calls are placed", || progress.placed.load(Ordering::Relaxed) >= length(200, 3_400));
+    progress.stop.store(true, Ordering::Relaxed);
+    thread.join().expect("the load ends")
+}
+
+fn load(trio: &Trio, home: u8) -> Load {
     let args = LoadArgs {
         callee_listen: Some(trio.peer(CALLEES + home)),
         to: format!("{PREFIX}{home}555"),
-        calls,
-        rate: 20.0,
+        calls: 1_000_000,
+        rate: length(10.0, 20.0),
         mix: Mix { answer: Duration::from_millis(50), hold: Duration::from_millis(200), ..Mix::default() },
         ..LoadArgs::new(trio.home(home), trio.peer(CALLERS + home))
     };
-    thread::spawn(move || run(&args).expect("the load can be made"))
+    let progress = Arc::new(Progress::default());
+    (progress.clone(), thread::spawn(move || run_with(&args, &progress).expect("the load can be made")))
 }
 
 const PREFIX: &str = "+4930";
 const CALLERS: u8 = 20;
 const CALLEES: u8 = 30;
-const PATIENCE: Duration = Duration::from_secs(90);

@@ -17,7 +17,7 @@ fn t60_a_database_that_was_away_gets_every_record_and_the_node_needs_no_more_mem
     let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 10_000));
     let mut database = Database::start((node.place().address(4), 5432).into());
     node.apply(&format!("[[sink]]\nname = \"billing\"\npostgres = \"{}\"\n", database.connection()));
-    wait::until("the sink is there", PATIENCE, || described(&node)["state"] == "delivering");
+    wait::until("the sink is there", || described(&node)["state"] == "delivering");
     database.stop();
     let calls = length(1_000, 100_000);
     let rate = length(100.0, 400.0);
@@ -31,9 +31,8 @@ fn t60_a_database_that_was_away_gets_every_record_and_the_node_needs_no_more_mem
         ..LoadArgs::new(node.sip(), caller(&node))
     };
     let report = run(&load).expect("the load can be made");
-    // A busy machine may have refused some before they were calls.
     let made = node.settle(usize::try_from(report.answered).expect("a small number")).len() as u64;
-    assert!(made > calls / 2, "{report:?}");
+    assert_eq!(made, calls, "{report:?}");
     assert_eq!(node.metric("banyan_sink_behind"), Some(made as f64));
     let shown = described(&node);
     assert!(shown["state"] == "failing" && shown["behind"] == made && shown["delivered_seq"] == 0, "{shown}");
@@ -44,7 +43,7 @@ fn t60_a_database_that_was_away_gets_every_record_and_the_node_needs_no_more_mem
     let mut most = before;
     database.start_again();
     let began = wait::now();
-    wait::until("the sink has all", 2 * PATIENCE, || {
+    wait::until("the sink has all", || {
         most = most.max(node.resident_kib());
         described(&node)["behind"] == 0
     });
@@ -67,12 +66,12 @@ fn t60_a_database_that_has_lost_its_last_records_gets_them_again() {
             .expect("a load");
     };
     place(6);
-    wait::until("the sink has six", PATIENCE, || described(&node)["delivered_seq"] == 6);
+    wait::until("the sink has six", || described(&node)["delivered_seq"] == 6);
     database.ask("DELETE FROM calls WHERE seq > 3");
     database.stop();
     place(3);
     database.start_again();
-    wait::until("the sink has nine", PATIENCE, || described(&node)["delivered_seq"] == 9);
+    wait::until("the sink has nine", || described(&node)["delivered_seq"] == 9);
     assert_eq!(database.ask("SELECT count(*), min(seq), max(seq) FROM calls"), ["9|1|9"]);
 }
 
@@ -80,6 +79,3 @@ fn described(node: &Node) -> Value {
     let answer = tests::http::get(node.http(), "/v1/sinks/billing?describe=true");
     answer.ok().and_then(|answer| serde_json::from_str(&answer.body).ok()).unwrap_or_default()
 }
-
-/// The next try comes up to a minute after the last.
-const PATIENCE: Duration = Duration::from_secs(90);

@@ -1,17 +1,13 @@
 //! Nodes of different sizes: homes by their weights, calls on their threads.
 
-use std::time::Duration;
-
 use tests::crowd::Crowd;
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
-const PATIENCE: Duration = Duration::from_secs(30);
-
 #[test]
 fn t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up() {
-    let crowd = Crowd { homes: 6, each: 4, rate: 20.0, hold: Duration::from_secs(15) };
-    let setup = Setup { homes: 6, detect: Duration::from_secs(2), ..Setup::default() };
+    let crowd = Crowd { homes: 6, each: 4, rate: 20.0 };
+    let setup = Setup { homes: 6, ..Setup::default() };
     let mut cluster = Trio::start(&setup, |trio| crowd.resources(trio));
     let calls = crowd.call(&cluster);
     cluster.add(4, false);
@@ -20,19 +16,17 @@ fn t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up() {
     cluster.node_mut(4).spawn();
     cluster.ordered(1, &["join", &format!("4@{}", cluster.link(4))]);
     // With half of all weight it is to hold three of six; homes with calls wait until it has been up for a while.
-    wait::until("the status says what is to move", PATIENCE, || {
+    wait::until("the status says what is to move", || {
         cluster.order(1, &["status"]).1.contains("3 home(s) still to move")
     });
     println!("{}", cluster.ordered(1, &["status"]));
 
     cluster.ordered(1, &["remove", "2", "--drain"]);
-    assert!(cluster.node_mut(2).wait_end(PATIENCE).is_some(), "a node that was removed ends");
+    assert!(cluster.node_mut(2).wait_end().is_some(), "a node that was removed ends");
     cluster.node_mut(2).kill();
     calls.all_complete(&cluster);
     // Weights of 1, 1 and 3: a fourth home weighs on the large one less than a second on a small one.
-    wait::until("homes are shared by weight", PATIENCE, || {
-        [1, 3, 4].map(|id| cluster.floating(1, id)) == [1, 1, 4]
-    });
+    wait::until("homes are shared by weight", || [1, 3, 4].map(|id| cluster.floating(1, id)) == [1, 1, 4]);
     assert!(!cluster.ordered(1, &["status"]).contains("to move"));
     cluster.assert_no_panic();
 }
@@ -40,7 +34,7 @@ fn t60_a_larger_node_joins_and_a_smaller_one_goes_while_calls_are_up() {
 #[test]
 fn t60_calls_are_shared_among_as_many_threads_as_the_node_file_says() {
     for (threads, expected) in [(1, [Some(12.0), None, None]), (3, [Some(4.0); 3])] {
-        let crowd = Crowd { homes: 1, each: 12, rate: 100.0, hold: Duration::from_secs(4) };
+        let crowd = Crowd { homes: 1, each: 12, rate: 100.0 };
         let setup = Setup { founders: 1, homes: 1, threads, ..Setup::default() };
         let cluster = Trio::start(&setup, |trio| crowd.resources(trio));
         let calls = crowd.call(&cluster);

@@ -3,14 +3,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
-use tests::length;
 use tests::node::Node;
 use tests::orders::{Load, office};
 use tests::process::Process;
 use tests::trio::{Setup, Trio};
-use tests::wait;
+use tests::{length, wait};
 
 /// A node's resource usage.
 #[derive(Debug, Clone, Copy)]
@@ -60,10 +58,10 @@ fn t60_after_a_long_load_everything_is_where_it_was() {
     load(WARM);
     let nodes = || trio.running().map(Taken::by);
     let rests = || nodes().all(|taken| taken.timers == 0 && taken.pairs == 0);
-    wait::until("the nodes rest", PATIENCE, rests);
+    wait::until("the nodes rest", rests);
     let before: Vec<Taken> = nodes().collect();
     load(seconds);
-    wait::until("the nodes rest again", PATIENCE, rests);
+    wait::until("the nodes rest again", rests);
     let after: Vec<Taken> = nodes().collect();
     println!("before {before:#?}\nafter {after:#?}");
     for (before, after) in before.iter().zip(&after) {
@@ -78,9 +76,6 @@ fn t60_after_a_long_load_everything_is_where_it_was() {
     assert_eq!(trio.node(1).cdrs().len(), placed);
     trio.assert_no_panic();
 }
-
-/// Resources that a late packet of a call could still reach are released only after a delay.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// In seconds: longer than the 32 s for which a call that has ended is remembered.
 const WARM: u32 = 60;

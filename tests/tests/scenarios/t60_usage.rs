@@ -2,14 +2,11 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tests::node::Node;
 use tests::webhook::{Manner, Webhook};
 use tests::{http, wait};
-
-const PATIENCE: Duration = Duration::from_secs(30);
 
 const SHOP: &str = "[[tenant]]\nname = 'shop'\ncredit = '0'\nbalance_alert = '5'\n[[tenant]]\nname = 'cafe'\n\
     [[tariff]]\nname = 'nl'\ncurrency = 'EUR'\ntrunk_fee = '6'\nnumber_fee = '1'\n\
@@ -125,7 +122,7 @@ fn t60_a_low_balance_reaches_the_webhook_the_events_and_the_metrics() {
     node.apply(&format!("[[sink]]\nname = 'alerts'\nhttp = 'http://{at}/'\nalerts = true\n"));
     let posted = |count: usize| {
         let lines = || hook.taken().iter().map(|it| it.body.as_str()).collect::<String>();
-        wait::until("the webhook has the alert", PATIENCE, || lines().lines().count() >= count);
+        wait::until("the webhook has the alert", || lines().lines().count() >= count);
         let array = format!("[{}]", lines().trim_end().replace('\n', ","));
         fields(&array, "", &["seq", "tenant", "alert", "state", "amount", "threshold"])
     };
@@ -135,7 +132,7 @@ fn t60_a_low_balance_reaches_the_webhook_the_events_and_the_metrics() {
     assert!(metrics().contains("banyan_tenant_alert{tenant=\"shop\",alert=\"low-balance\"} 1\n"));
 
     let mut stream = TcpStream::connect(node.http()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(wait::DEADLINE)).unwrap();
     write!(stream, "GET /v1/events?kinds=alert HTTP/1.1\r\nHost: {}\r\n\r\n", node.http()).unwrap();
     // A keep-alive comes every 5 s, so the stream is read for a bounded time.
     let mut lines = BufReader::new(stream).lines().map_while(Result::ok).take(60);

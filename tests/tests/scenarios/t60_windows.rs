@@ -1,16 +1,12 @@
 //! The windows of hours and days, exact over deaths, restarts and another cluster that is restored from a backup.
 
 use std::fs;
-use std::time::Duration;
 
 use serde_json::{Value, json};
-use tests::http;
 use tests::node::Node;
 use tests::orders::{Load, NUMBER, office};
 use tests::trio::{Setup, Trio};
-use tests::wait;
-
-const PATIENCE: Duration = Duration::from_secs(30);
+use tests::{http, wait};
 
 /// Places calls at a node's own address; returns the number answered and the count of each refusal.
 fn calls(trio: &Trio, of: u8, count: u32) -> (u64, Value) {
@@ -39,7 +35,7 @@ fn t60_kw13_an_hour_and_a_day_are_exact_over_a_dead_leader_a_power_cut_and_a_res
         let other = 1 + leader % 3;
         assert_eq!(calls(&trio, other, 20), (20, json!({})), "{window}");
         trio.node_mut(leader).kill();
-        wait::until("another leads", PATIENCE, || trio.leader().is_some_and(|found| found != leader));
+        wait::until("another leads", || trio.leader().is_some_and(|found| found != leader));
         assert_eq!(calls(&trio, other, 4), (4, json!({})), "{window}, without its leader");
         trio.node_mut(leader).start();
         (1..=3).for_each(|id| trio.node_mut(id).kill());

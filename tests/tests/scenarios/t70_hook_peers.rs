@@ -2,14 +2,12 @@
 //! `cargo xtask prove --only hooks` installs them. The namespaces have no route to anywhere else.
 
 use std::process::Command;
-use std::time::Duration;
 
 use tests::hooks::{Machine, shipped};
 use tests::netns::Net;
 use tests::process::Process;
 use tests::{source, wait};
 
-const PATIENCE: Duration = Duration::from_secs(120);
 const ADDRESS: &str = "192.0.2.10";
 
 /// A command line that runs a module of `tools/aws`, with the interpreter that it was installed for.
@@ -34,7 +32,7 @@ fn t70_the_aws_hooks_move_addresses_in_moto_and_a_late_del_changes_nothing() {
     let serve = format!("exec {} -H 10.77.0.3 -p 5000", python("moto.server"));
     let moto =
         Process::start(api.command("sh").args(["-c", &serve]), &api.dir().join("log")).expect("it starts");
-    wait::until("moto listens", PATIENCE, || moto.output().contains("Running on"));
+    wait::until("moto listens", || moto.output().contains("Running on"));
     let ec2 = |words: &str, query: &str| {
         api.sh(&format!("aws ec2 {words} --region eu-west-1 --output text --query '{query}'"))
     };
@@ -81,7 +79,7 @@ fn bird(machine: &Machine<'_>, config: &str) -> Process {
     let mut command = machine.command("bird");
     command.args(["-f", "-c", "bird.conf", "-s", "bird.ctl"]);
     let bird = Process::start(&mut command, &machine.dir().join("bird.log")).expect("it starts");
-    wait::until("BIRD listens", PATIENCE, || machine.dir().join("bird.ctl").exists());
+    wait::until("BIRD listens", || machine.dir().join("bird.ctl").exists());
     bird
 }
 
@@ -102,7 +100,7 @@ fn t70_a_router_follows_the_bgp_hook_also_after_a_reload_and_a_killed_server() {
     let _birds = [bird(&a, &config), bird(&b, &config), bird(&router, &routing)];
     let routes_to = |via: Option<&str>| {
         let is_right = || router.sh("ip route show 192.0.2.10").split(' ').nth(2) == via;
-        wait::until(&format!("the route leads to {via:?}"), PATIENCE, is_right);
+        wait::until(&format!("the route leads to {via:?}"), is_right);
     };
 
     assert_eq!(a.hook("bgp-bird", "add", ADDRESS), Ok(()));

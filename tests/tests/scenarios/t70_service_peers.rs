@@ -1,7 +1,5 @@
 //! A pipecat bot, and a SIPREC recorder made of Kamailio and rtpengine. `cargo xtask prove --only hooks` installs them.
 
-use std::time::Duration;
-
 use serde_json::json;
 use tests::certificate::Authority;
 use tests::console::Console;
@@ -13,8 +11,6 @@ use tests::{source, tone, wait};
 use crate::scenarios::t30_flow::{AGENT_HERTZ, CALLER_HERTZ, SECOND_HERTZ, assert_tone};
 use crate::scenarios::t30_services::{Desk, at};
 use crate::scenarios::t30_tls::section;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn start_trusting(node: &mut Node, authority: &Authority) {
     node.spawn_by(&["env".to_owned(), format!("SSL_CERT_FILE={}", authority.file().display())]);
@@ -31,7 +27,7 @@ fn t70_a_pipecat_bot_over_tls_gets_audio_and_digits_before_and_after_a_restart()
         .args([&ip, "8765"])
         .arg(authority.issue("bot", &[&ip]));
     let mut bot = Console::start(&mut command, node.dir().join("bot.log"), "pipecat is installed");
-    assert!(bot.has_output_within(PATIENCE, "Uvicorn running"), "{}", bot.words());
+    bot.expect_output("Uvicorn running");
     start_trusting(&mut node, &authority);
     let mut desk = Desk::new(node, "", &[format!("stream:wss://{ip}:8765/bot")]);
     desk.call();
@@ -57,9 +53,8 @@ fn assert_recorded(recorder: &Recorder, tones: [f64; 2]) {
     };
     let sums = || [0, 1].map(|tone| tenths().iter().map(|it| it[tone]).sum::<usize>());
     let before = sums();
-    let has_gained = wait::for_some(PATIENCE / 3, || {
-        sums().iter().zip(before).all(|(now, was)| *now >= was + 10).then_some(())
-    });
+    let has_gained =
+        wait::for_some(|| sums().iter().zip(before).all(|(now, was)| *now >= was + 10).then_some(()));
     assert!(
         has_gained.is_some() && tenths().iter().all(|it| it.contains(&0)),
         "{:?}\n{}",
@@ -76,7 +71,7 @@ fn await_request(recorder: &Recorder, text: &str) {
         let id = requests.first()?.split(' ').nth(1)?.to_owned();
         requests.into_iter().rfind(|it| it.contains(&id)).filter(|it| it.contains(text))
     };
-    assert!(wait::for_some(PATIENCE / 3, last).is_some(), "no {text}\n{}", recorder.tail());
+    assert!(wait::for_some(last).is_some(), "no {text}\n{}", recorder.tail());
 }
 
 fn records(is_secure: bool) {

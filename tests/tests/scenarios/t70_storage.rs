@@ -3,18 +3,14 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
-use std::time::Duration;
 
 use tests::node::Node;
 use tests::process::Process;
 use tests::stack::{Stack, Telephone};
 use tests::{http, wait};
 
-use crate::scenarios::t30_contact_centre::await_version;
 use crate::scenarios::t30_flow::{AGENT_HERTZ, CALLER_HERTZ, assert_two_way_audio};
 use crate::scenarios::t70_hook_peers::python;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
@@ -23,7 +19,7 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     let serve = format!("exec {} -H {} -p 5060", python("moto.server"), s3.ip());
     let moto = Process::start(Command::new("sh").args(["-c", &serve]), &node.dir().join("moto.log"))
         .expect("it starts");
-    wait::until("the bucket exists", PATIENCE, || {
+    wait::until("the bucket exists", || {
         http::request(s3, "PUT", "/calls", "").is_ok_and(|it| it.status == 200)
     });
     let keys = node.dir().join("s3.key");
@@ -34,7 +30,6 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     );
     node.write_node_file(&(node.default_node_file() + &section));
     node.start();
-    await_version(&node);
     node.apply(&format!(
         "[[trunk]]\nname = 'pbx'\ndefault_caller_id = '+12025550100'\naccess.networks = ['{}/32']\nrecording.file = 'opus'\n\
          [[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\n",
@@ -53,7 +48,7 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     let record = node.settle(1).remove(0);
     assert!(record.0["events"].to_string().contains("recording-gap:"), "{}", record.0);
     let objects = || http::get(s3, "/calls").map(|it| it.body).unwrap_or_default();
-    wait::until("the parts have become a file", PATIENCE, || {
+    wait::until("the parts have become a file", || {
         objects().matches("<Key>").count() == 1 && !objects().contains("parts/")
     });
     let played = http::get(node.http(), &format!("/v1/recordings/{}", record.text("id"))).expect("an answer");

@@ -13,7 +13,6 @@ use tests::{http, wait};
 
 use super::t30_flow::{self, AGENT_HERTZ, CALLER_HERTZ, MENU};
 
-const PATIENCE: Duration = Duration::from_secs(30);
 /// Calls are up while each node is changed.
 const HOLD_S: f64 = 20.0;
 
@@ -50,7 +49,8 @@ fn t70_a_cluster_of_a_release_is_upgraded_node_by_node_with_calls_up() {
 fn t70_callers_in_a_menu_stay_in_it_through_the_upgrade() {
     let mut cluster = Trio::start(&released(), |trio| t30_flow::resources(trio.peer(20), trio.peer(21)));
     cluster.running().for_each(|node| t30_flow::put_prompt_as(node, "menu.wav", 300));
-    cluster.running().for_each(t30_flow::await_flows);
+    // Flows need version 5.
+    cluster.node(1).await_version(5);
     let dir = cluster.node(1).dir().to_owned();
     let mut agent = Telephone::start(Stack::Sofia, &dir, cluster.peer(21), AGENT_HERTZ, "+4930666", None);
     let call = |cluster: &Trio, port: u16| {
@@ -94,12 +94,12 @@ fn holds_and_hears_the_prompt(caller: &mut Telephone) {
 fn released() -> Setup {
     let release =
         std::env::var("BANYAN_RELEASE").expect("`cargo xtask prove --only upgrade` names a release");
-    Setup { detect: Duration::from_secs(2), threads: 0, launcher: instead(&release), ..Setup::default() }
+    Setup { is_release: true, threads: 0, launcher: instead(&release), ..Setup::default() }
 }
 
 fn drain(cluster: &Trio, id: u8) {
     cluster.ordered(1 + id % 3, &["drain", &id.to_string()]);
-    wait::until("its homes have moved", PATIENCE, || cluster.floating(1 + id % 3, id) == 0);
+    wait::until("its homes have moved", || cluster.floating(1 + id % 3, id) == 0);
 }
 
 fn upgrade(cluster: &mut Trio, id: u8) {
@@ -108,7 +108,7 @@ fn upgrade(cluster: &mut Trio, id: u8) {
     // Without a launcher: today's program.
     cluster.node_mut(id).spawn();
     // A drain outlasts the restart, so the node is ready only after `resume`.
-    wait::until("the node has rejoined and is still drained", PATIENCE, || {
+    wait::until("the node has rejoined and is still drained", || {
         http::get(cluster.node(id).http(), "/readyz").is_ok_and(|answer| answer.body.contains("is drained"))
     });
     cluster.ordered(id, &["resume", &id.to_string()]);
@@ -119,7 +119,7 @@ fn upgrade(cluster: &mut Trio, id: u8) {
 /// Waits until all nodes report the same `apply_version` and `is_expected` accepts it.
 fn await_version(cluster: &Trio, is_expected: impl Fn(u64) -> bool) -> u64 {
     let mut versions = Vec::new();
-    let agreed = wait::for_some(PATIENCE, || {
+    let agreed = wait::for_some(|| {
         versions = cluster.running().map(apply_version).collect();
         let first = versions[0]?;
         (is_expected(first) && versions.iter().all(|version| *version == Some(first))).then_some(first)
@@ -135,7 +135,7 @@ fn apply_version(node: &Node) -> Option<u64> {
 
 /// All nodes know each other, and no state differs.
 fn assert_agree(cluster: &Trio) {
-    wait::until("all are there", PATIENCE, || cluster.running().all(|node| items(node, "nodes").len() == 3));
+    wait::until("all are there", || cluster.running().all(|node| items(node, "nodes").len() == 3));
     let differing = |node: &Node| node.metric("banyan_states_differing").unwrap_or(0.0);
     assert!(cluster.running().all(|node| differing(node) == 0.0), "states differ");
 }

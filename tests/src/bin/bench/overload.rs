@@ -7,11 +7,10 @@ use std::time::Duration;
 use tests::process::Process;
 use tests::wait;
 
-use crate::BenchError;
 use crate::load::{self, Load};
-use crate::report;
 use crate::subject::{Kind, Subject};
 use crate::system::{self, GENERATOR_CORE};
+use crate::{BenchError, report};
 
 /// The normal load, in calls a second.
 const ORDINARY: f64 = 500.0;
@@ -36,7 +35,7 @@ pub fn measure(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
     let log = std::env::temp_dir().join(format!("banyan-bench-flood-{}", std::process::id()));
     let mut flood = Process::start(&mut command, &log)
         .map_err(|error| BenchError::System { what: "starting the flood", error })?;
-    let ended = flood.wait(Duration::from_secs_f64(SECONDS + 20.0));
+    let ended = flood.wait_within(Duration::from_secs_f64(SECONDS + 20.0));
     println!("{:>8} flood: {}", kind.name(), flood.output().trim());
     // The log is a file of the bench's own making.
     let _ = std::fs::remove_file(log);

@@ -210,7 +210,7 @@ fn held(options: &Options) -> Result<String, BenchError> {
     let evicted = cluster.node(1).metric("banyan_evictions_total").unwrap_or(f64::NAN);
     let (leader, killed) = (cluster.await_leader(), wait::now());
     cluster.node_mut(leader).kill();
-    let back = wait::for_some(Duration::from_secs(15), || {
+    let back = wait::within(Duration::from_secs(15), || {
         (sum(cluster, "banyan_calls") >= up).then(|| killed.elapsed())
     });
     eprintln!("; node {leader} was killed, the calls end");

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use tests::http;
 use tests::node::{Node, binary, with_threads};
 use tests::place::Place;
 use tests::process::Process;
 use tests::trio::{Setup, Trio};
-use tests::{resources, sipp, source, wait};
+use tests::{http, resources, sipp, source, wait};
 
 use crate::BenchError;
 use crate::figures::Syncs;
@@ -160,7 +159,7 @@ impl Drop for Subject {
                 // The parent ends its children on SIGTERM, if it still can; killed, it would leave them.
                 let all = system::tree(process.id());
                 process.signal(Signal::TERM);
-                if process.wait(Duration::from_secs(10)).is_none() {
+                if process.wait_within(Duration::from_secs(10)).is_none() {
                     for id in all.into_iter().filter_map(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
                         // It may be gone meanwhile.
                         let _ = kill_process(id, Signal::KILL);
@@ -261,7 +260,7 @@ fn start_rtpengine(real_time: bool, place: &Place, dir: &TempDir) -> std::io::Re
     command.args(["--delete-delay=0", "--port-min=10000", "--port-max=59999"]);
     command.args([format!("--interface={ip}"), format!("--listen-ng={ip}:2223")]);
     let process = Process::start(&mut command, &dir.path().join("rtpengine.log"))?;
-    wait::until("rtpengine has its port", Duration::from_secs(15), || wait::is_bound((ip, 2223).into()));
+    wait::until("rtpengine has its port", || wait::is_bound((ip, 2223).into()));
     Ok(process)
 }
 
@@ -289,7 +288,7 @@ fn start_kamailio(real_time: bool, is_anchored: bool) -> Result<Subject, BenchEr
         Process::start(&mut command, &dir.path().join("log")).map_err(system("starting kamailio"))?;
     let target = SocketAddr::from((place.address(1), 5060));
     // It is ready once its port is bound.
-    let up = wait::for_some(Duration::from_secs(15), || {
+    let up = wait::within(Duration::from_secs(15), || {
         if process.ended().is_some() {
             return Some(false);
         }

@@ -12,8 +12,7 @@ use tests::node::Node;
 use tests::trio::{Setup, Trio};
 use tests::{http, tables, wait};
 
-use crate::BenchError;
-use crate::system;
+use crate::{BenchError, system};
 
 /// Measures at each of the sizes, given as divisors of the full one.
 ///
@@ -65,7 +64,7 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
     let last = format!("/v1/numbers/%2B{}", tables::number(numbers / 5 * 5 - 1).trim_start_matches('+'));
     let has_all = |node: &Node| {
         let has = || node.ready() && http::get(node.http(), &last).is_ok_and(|it| it.status == 200);
-        wait::until("the node has the last number", Duration::from_secs(60), has);
+        wait::until("the node has the last number", has);
     };
     timed("restart", || {
         trio.node_mut(2).kill();

@@ -18,12 +18,12 @@ fn t20_the_last_holder_keeps_audio_bye_and_emergency_calls_and_their_records_are
     let mut hosts = stage();
     let (home, host) = (hosts.home_of(1), Hosts::host(1));
     let calls = Calls::place(&hosts, home, (NUMBER, 21), 5, 7);
-    wait::until("all is on record", PATIENCE, || {
+    wait::until("all is on record", || {
         hosts.metric(1, "banyan_proposals_waiting").is_some_and(|it| it == "0")
     });
     hosts.kill(2);
     hosts.kill(3);
-    wait::until("the address is kept", PATIENCE, || kept(&hosts, 1) == 1);
+    wait::until("the address is kept", || kept(&hosts, 1) == 1);
     let capture = Capture::start(&hosts.net, &[host]);
 
     // The INVITE is retransmitted until an election would be over.
@@ -42,9 +42,9 @@ fn t20_the_last_holder_keeps_audio_bye_and_emergency_calls_and_their_records_are
     hosts.net.part(host, &[Hosts::host(2), Hosts::host(3)]);
     hosts.run(2);
     hosts.run(3);
-    wait::until("another holds the home", PATIENCE, || hosts.holder(2, home).is_some_and(|it| it != 1));
+    wait::until("another holds the home", || hosts.holder(2, home).is_some_and(|it| it != 1));
     hosts.net.heal();
-    wait::until("each call has a record", PATIENCE, || hosts.records(2).len() >= 6);
+    wait::until("each call has a record", || hosts.records(2).len() >= 6);
     // The takeover was at least 12 s after the answers. A busy machine hangs up late.
     let lasted = |it: &Record| Some(it.time_ms("ended_at")? - it.time_ms("answered_at")?);
     let lasted_ms: Vec<i64> = hosts.records(2).iter().filter_map(lasted).collect();
@@ -62,7 +62,7 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
     ["carrier", "pbx"].iter().for_each(|peer| hosts.net.pin(peer, address, host));
     let calls = Calls::place(&hosts, home, (NUMBER, 21), 10, 10);
     hosts.net.part(host, &[Hosts::host(2), Hosts::host(3)]);
-    wait::until("another holds the home", PATIENCE, || hosts.holder(2, home).is_some_and(|it| it != 1));
+    wait::until("another holds the home", || hosts.holder(2, home).is_some_and(|it| it != 1));
     // The first four announcements are over after a second.
     wait::pass(Duration::from_millis(1_500));
     assert_eq!(kept(&hosts, 1), 1);
@@ -71,7 +71,7 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
     let capture = Capture::start(&hosts.net, &[host]);
     wait::pass(Duration::from_millis(200));
     hosts.net.pass("arp");
-    wait::until("the address is given up", PATIENCE, || kept(&hosts, 1) == 0);
+    wait::until("the address is given up", || kept(&hosts, 1) == 0);
     wait::pass(Duration::from_millis(1_200));
     let (frames, announcements) = capture.finish_with_announcements();
     let hardware = hosts.net.hardware(host);
@@ -96,7 +96,7 @@ fn t20_a_former_holder_stops_at_the_first_announcement_that_reaches_it() {
     }
     hosts.net.heal();
     calls.finish();
-    wait::until("each call has a record", PATIENCE, || hosts.records(2).len() == 10);
+    wait::until("each call has a record", || hosts.records(2).len() == 10);
     hosts.wait_even();
     // The last announcement of a move follows a second after it.
     wait::pass(Duration::from_millis(1_200));
@@ -118,17 +118,17 @@ fn t20_a_kept_ipv6_address_goes_at_an_advertisement_or_at_its_limit() {
     let (home, others_home) = (hosts.home_of(1), hosts.home_of(2));
     hosts.net.part(Hosts::host(1), &[Hosts::host(2), Hosts::host(3)]);
     let parted = wait::now();
-    wait::until("another has the address", PATIENCE, || has(&hosts, 2, home) || has(&hosts, 3, home));
+    wait::until("another has the address", || has(&hosts, 2, home) || has(&hosts, 3, home));
     // The first three advertisements are over after two seconds.
     wait::pass(Duration::from_millis(2_200));
     assert!(has(&hosts, 1, home));
     hosts.net.pass("ip6");
-    wait::until("the address is given up", PATIENCE, || !has(&hosts, 1, home));
+    wait::until("the address is given up", || !has(&hosts, 1, home));
     assert!(parted.elapsed() < Duration::from_secs(8), "only the limit has ended it");
 
     hosts.kill(3);
     let killed = wait::now();
-    wait::until("the limit passes", PATIENCE, || !has(&hosts, 2, others_home));
+    wait::until("the limit passes", || !has(&hosts, 2, others_home));
     assert!((8..12).contains(&killed.elapsed().as_secs()), "{:?}", killed.elapsed());
 }
 
@@ -158,9 +158,7 @@ impl Calls {
         let watched = progress.clone();
         let callees = hosts.net.spawn("carrier", move || run(&callees).expect("callees can listen"));
         let callers = hosts.net.spawn("pbx", move || run_with(&callers, &watched).expect("callers can call"));
-        wait::until("the calls are answered", PATIENCE, || {
-            progress.answered.load(Ordering::Relaxed) == count
-        });
+        wait::until("the calls are answered", || progress.answered.load(Ordering::Relaxed) == count);
         Calls { count, callers, callees }
     }
 
@@ -227,4 +225,3 @@ fn ask(hosts: &Hosts, home: u8, method: &str, to_tag: &str) -> Option<u16> {
 const OFFICE: &str = "+31201234561";
 const NUMBER: &str = "+31307654321";
 const DETECT: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(30);

@@ -8,32 +8,31 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use peer::Mix;
-use peer::load::{LoadArgs, Progress, Report, run, run_with};
+use peer::load::{LoadArgs, Progress, Report, run_with};
 use serde_json::Value;
-use tests::length;
+use tests::held_calls::HeldCalls;
 use tests::record::{Record, overlap_max};
 use tests::trio::{Setup, Trio, items};
-use tests::wait;
+use tests::{length, wait};
 
 /// The concurrent call limit of the trunk `office`.
 const LIMIT: usize = 50;
 /// Calls a second that are offered to it on each node.
 const RATE: f64 = 100.0;
-/// The interval between kills, and a killed node's downtime.
-const KILL_EVERY: Duration = Duration::from_secs(20);
-const AWAY: Duration = Duration::from_secs(5);
 
 /// OpenSIPS/opensips#1937: a shared counter that drifted below zero.
 #[test]
 fn t60_a_limit_holds_over_three_nodes_that_die_in_turn() {
-    let mut trio = Trio::start(&Setup::default(), resources);
-    let seconds = length(60, 180);
+    let mut trio = Trio::start(&Setup { detect: Duration::from_secs(1), ..Setup::default() }, resources);
+    let seconds = length(22, 180);
+    let kill_every = Duration::from_secs(length(6, 20));
+    let downtime = Duration::from_secs(length(2, 5));
     let loads: Vec<Load> = (1..=3).map(|home| office(&trio, home, seconds)).collect();
 
     let begun = wait::now();
     let mut uses = Vec::new();
     let mut dead: Option<u8> = None;
-    let mut due = KILL_EVERY;
+    let mut due = kill_every;
     let mut victim = 1;
     while begun.elapsed() < Duration::from_secs(seconds) {
         let passed = begun.elapsed();
@@ -41,11 +40,11 @@ fn t60_a_limit_holds_over_three_nodes_that_die_in_turn() {
             None if passed >= due => {
                 trio.node_mut(victim).kill();
                 println!("{} s: node {victim} is killed", passed.as_secs());
-                (dead, due) = (Some(victim), passed + AWAY);
+                (dead, due) = (Some(victim), passed + downtime);
             }
             Some(node) if passed >= due => {
                 trio.node_mut(node).spawn();
-                (dead, due, victim) = (None, passed + KILL_EVERY - AWAY, node % 3 + 1);
+                (dead, due, victim) = (None, passed + kill_every - downtime, node % 3 + 1);
             }
             _ => {}
         }
@@ -155,10 +154,11 @@ fn assert_exactly_free(trio: &Trio) {
         to: format!("{PREFIX}1555"),
         calls: LIMIT as u64 + 1,
         rate: 50.0,
-        mix: Mix { hold: Duration::from_secs(4), ..Mix::default() },
         ..LoadArgs::new(trio.home(1), trio.peer(CALLERS + 1))
     };
-    let report = run(&args).expect("the load can be made");
+    let calls = HeldCalls::start(args);
+    calls.await_final_responses(LIMIT as u64 + 1);
+    let report = calls.hang_up();
     assert_eq!((report.answered, report.failed.get("503")), (LIMIT as u64, Some(&1)), "{report:?}");
     trio.settle(0);
 }

@@ -72,9 +72,7 @@ fn t50_ten_thousand_silent_trunks_do_not_disturb_calls() {
     silent_trunks(&node).iter().for_each(|file| node.apply(file));
     // They go down meanwhile, a thousand a second.
     every_call_completes(&node, Transport::Udp, 50, 800);
-    wait::until("all are known to be down", Duration::from_secs(60), || {
-        node.metric("banyan_targets_down") >= Some(TRUNKS as f64)
-    });
+    wait::until("all are known to be down", || node.metric("banyan_targets_down") >= Some(TRUNKS as f64));
     every_call_completes(&node, Transport::Udp, 50, 200);
     assert_eq!(node.get("numbers", &[]).len(), TRUNKS * 10);
 }
@@ -104,7 +102,7 @@ fn every_call_completes(node: &Node, transport: Transport, rate: u32, calls: u32
     let mut callers = Sipp::caller(&dir, "caller", caller(node), node.sip(), transport)
         .load(rate, calls, Duration::from_millis(200), FAR_NUMBER)
         .start();
-    let counts = callers.finish(Duration::from_secs(90));
+    let counts = callers.finish();
     callees.stop();
     assert_eq!((counts.successful, counts.failed), (calls.into(), 0), "{}", callers.errors());
     let answered = callers.logged().iter().filter(|line| line.contains("answered ")).count();

@@ -2,19 +2,16 @@
 //! records are committed when the other nodes return.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use peer::Mix;
-use peer::load::{LoadArgs, Progress, Report, run_with};
+use peer::load::{LoadArgs, Report};
+use tests::held_calls::HeldCalls;
 use tests::orders::{NUMBER, office};
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
 const DETECT: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// I-27, I-33. One call begins and ends while the node is isolated; another begins in isolation and ends after the
 /// other nodes return. As a control, a call to an ordinary number is refused meanwhile.
@@ -27,20 +24,18 @@ fn t20_an_emergency_call_needs_no_majority() {
     for id in [2, 3] {
         trio.node_mut(id).kill();
     }
-    wait::until("the majority is missed", PATIENCE, || !trio.node(alone).ready());
+    wait::until("the majority is missed", || !trio.node(alone).ready());
 
-    let short = Emergency::call(&trio, own, 2.0).end();
+    let short = Emergency::call(&trio, own).end();
     assert!(short.rtp.received > 50 && short.rtp.longest_gap_ms < 1_000.0, "{:?}", short.rtp);
-    let (_, other) = load(LoadArgs { listen: trio.peer(211), ..call(own, NUMBER, 1.0) });
-    let other = other.join().expect("the load ends");
+    let other = HeldCalls::start(LoadArgs { listen: trio.peer(211), ..call(own, NUMBER) }).finish();
     assert_eq!(other.failed.get("503"), Some(&1), "only emergency calls need no majority: {other:?}");
 
-    let long = Emergency::call(&trio, own, 12.0);
-    wait::until("the call is up", PATIENCE, || long.progress.answered.load(Ordering::Relaxed) == 1);
+    let long = Emergency::call(&trio, own);
     for id in [2, 3] {
         trio.node_mut(id).start();
     }
-    wait::until("a majority is back", PATIENCE, || trio.node(alone).ready());
+    wait::until("a majority is back", || trio.node(alone).ready());
     let long = long.end();
     assert!(long.rtp.longest_gap_ms < 2_000.0, "{:?}", long.rtp);
 
@@ -54,26 +49,27 @@ fn t20_an_emergency_call_needs_no_majority() {
 
 /// An emergency call: its caller and its callee.
 struct Emergency {
-    progress: Arc<Progress>,
-    caller: JoinHandle<Report>,
-    callee: JoinHandle<Report>,
+    caller: HeldCalls,
+    callee: HeldCalls,
 }
 
 impl Emergency {
-    fn call(trio: &Trio, own: SocketAddr, hold_s: f64) -> Emergency {
+    fn call(trio: &Trio, own: SocketAddr) -> Emergency {
         // Audio is identified by its run, so both ends share one.
         let run = Some(RUN.fetch_add(1, Ordering::Relaxed));
-        let answered = LoadArgs { listen: psap(trio), run, calls: 0, awaits: 1, ..call(own, "112", hold_s) };
-        let (_, callee) = load(answered);
-        let (progress, caller) = load(LoadArgs { listen: trio.peer(210), run, ..call(own, "112", hold_s) });
-        Emergency { progress, caller, callee }
+        let answered = LoadArgs { listen: psap(trio), run, calls: 0, awaits: 1, ..call(own, "112") };
+        let callee = HeldCalls::start(answered);
+        let caller = HeldCalls::answered(LoadArgs { listen: trio.peer(210), run, ..call(own, "112") });
+        caller.await_audio(1, 25);
+        Emergency { caller, callee }
     }
 
-    /// Waits for the call to end normally; returns the caller's report.
+    /// Hangs up after another second of audio; returns the caller's report.
     fn end(self) -> Report {
-        let report = self.caller.join().expect("the load ends");
+        self.caller.await_audio(1, 50);
+        let report = self.caller.hang_up();
         assert_eq!((report.answered, report.completed), (1, 1), "{report:?}");
-        let callee = self.callee.join().expect("the load ends");
+        let callee = self.callee.finish();
         assert_eq!(callee.received_answered, 1, "{callee:?}");
         report
     }
@@ -100,19 +96,12 @@ fn emergency(trio: &Trio) -> String {
     )
 }
 
-fn call(target: SocketAddr, to: &str, hold_s: f64) -> LoadArgs {
+fn call(target: SocketAddr, to: &str) -> LoadArgs {
     LoadArgs {
         calls: 1,
         to: to.to_owned(),
         from: NUMBER.to_owned(),
         media: true,
-        mix: Mix { hold: Duration::from_secs_f64(hold_s), ..Mix::default() },
         ..LoadArgs::new(target, target)
     }
-}
-
-fn load(args: LoadArgs) -> (Arc<Progress>, JoinHandle<Report>) {
-    let progress = Arc::new(Progress::default());
-    let watched = progress.clone();
-    (progress, thread::spawn(move || run_with(&args, &watched).expect("the load can be made")))
 }

@@ -1,0 +1,29 @@
+//! Calls that wait for the look-up of the caller's name.
+
+use std::time::Duration;
+
+use super::{cluster, peers};
+
+#[test]
+fn a_call_that_is_cancelled_during_a_lookup_rings_nowhere() {
+    let ladder = cluster(1);
+    ladder.set("trunk pbx", "delivery.targets = ['sip:192.0.2.1']");
+    ladder.add(
+        "cnam = { url = 'https://cnam.example.net/{number}', timeout = '2s' }
+         number = [{ e164 = '+12065550201', trunk = 'pbx', cnam_lookup = true }]",
+    );
+    ladder.outside().delay_pages(Duration::from_secs(60));
+    let [pbx, carrier] = peers(&ladder);
+
+    let caller = carrier.calls("+12065550201");
+    ladder.wait(Duration::from_secs(1));
+    assert_eq!(ladder.outside().fetched().len(), 1);
+    caller.sends("CANCEL").receives(200).receives(487);
+
+    ladder.wait(Duration::from_secs(5));
+    pbx.is_not_called();
+    let record = ladder.record();
+    assert_eq!(record["sip_status"], 487);
+    assert_eq!(record["hangup_by"], "caller");
+    ladder.all_is_over_and_recorded(1);
+}

@@ -1,0 +1,12 @@
+//! Scenarios whose subject is a duration or a rate. They run one at a time, as do those in other modules `timed`.
+
+// Asserts the longest gap in the audio.
+mod t20_emergency;
+// Asserts the page's cost of a call of 2.5 s.
+mod t20_first_day;
+// Asserts the moment at which an address is given up.
+mod t20_keep_floating;
+// Asserts that calls keep up, with the default thresholds.
+mod t50_flood;
+// Asserts the share of the time for which a limit is fully used.
+mod t60_exact;
