@@ -111,6 +111,8 @@ impl Node {
         let keeper = node.parts.keeper.clone();
         keeper.look();
         node.parts.site.spawn("homes", async move { keeper.keep_homes(own).await });
+        // An operator's drain outlasts a restart.
+        node.parts.site.readiness.set_drained(node.parts.site.cluster.is_drained());
         node.parts.site.readiness.start();
         Ok(node)
     }

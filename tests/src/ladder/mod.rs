@@ -207,6 +207,12 @@ impl Ladder {
         });
     }
 
+    /// Orders `node drain`, and waits until that is committed.
+    pub fn drain(&self, node: u64) {
+        let node = self.node(node);
+        self.runtime.block_on(node.drain_node(node.cluster().node())).expect("a majority");
+    }
+
     /// Orders `node resume`, without waiting for the result.
     pub fn resume(&self, node: u64) {
         let node = self.node(node);

@@ -62,3 +62,20 @@ fn a_node_that_stops_without_a_majority_hands_over_when_there_is_one_again() {
     assert_ne!(ladder.holder(), first);
     a.hangs_up_on(b);
 }
+
+#[test]
+fn a_drained_node_is_not_ready_after_a_restart_until_it_is_resumed() {
+    let ladder = cluster(1);
+    let node = ladder.idle_node();
+    ladder.drain(node);
+    ladder.wait(Duration::from_secs(1));
+    ladder.kill(node);
+    ladder.restart(node);
+    for _ in 0..100 {
+        assert!(!ladder.at(node, |node| node.is_ready()));
+        ladder.wait(Duration::from_millis(10));
+    }
+    ladder.resume(node);
+    ladder.wait(Duration::from_secs(1));
+    assert!(ladder.at(node, |node| node.is_ready()));
+}
