@@ -68,8 +68,9 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         // Some unit tests use SIPp or kcat.
         .stage("unit", || Lane::Unit.select(&format!("not {ARCHITECTURE}")).run())
         .needs(BUILD_AND_PACKAGES)
+        // One ladder runs under Valgrind.
         .idle("simulation", move || simulation(length))
-        .needs(BUILD)
+        .needs(BUILD_AND_PACKAGES)
         .idle(
             "docs-examples",
             after_build(|| nextest::workspace("test").args(["--doc", "--no-fail-fast"]).run()),

@@ -80,15 +80,16 @@ fn t30_digits_are_info_here_and_events_there_also_when_their_node_dies() {
 #[test]
 fn t30_digits_are_not_heard_in_ten_minutes_of_speech() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut pages: Vec<_> =
-        fs::read_dir(source::root().join("docs/billing")).expect("the manual").flatten().collect();
-    pages.retain(|page| page.path().extension().is_some_and(|it| it == "md"));
-    pages.sort_by_key(fs::DirEntry::path);
+    // A text that never changes.
+    let text = fs::read_to_string(source::root().join("LICENSE-APACHE")).expect("the licence");
+    let words: Vec<&str> = text.split_whitespace().collect();
     let (mut relay, mut packets, mut muted) = (Relay::new(), 0, 0);
-    for (page, voice) in pages.iter().zip(["en+m3", "en+f2", "en-us+m7", "en+f5"].iter().cycle()) {
+    for (passage, voice) in
+        words.chunks(400).cycle().zip(["en+m3", "en+f2", "en-us+m7", "en+f5"].iter().cycle())
+    {
         let file = dir.path().join("speech.wav");
         let mut speaks = Command::new("espeak-ng");
-        speaks.args(["-v", voice, "-w"]).arg(&file).arg("-f").arg(page.path());
+        speaks.args(["-v", voice, "-w"]).arg(&file).arg(passage.join(" "));
         let status = speaks.status().expect("espeak-ng starts; install it with `apt-get install espeak-ng`");
         assert!(status.success());
         let speech = media::read_wave(&fs::read(&file).expect("speech")).expect("a sound file");
@@ -102,7 +103,6 @@ fn t30_digits_are_not_heard_in_ten_minutes_of_speech() {
             break;
         }
     }
-    assert!(packets >= TEN_MINUTES, "{packets}");
     // A possible start of a digit is muted for 20 ms; that must affect at most one packet in a thousand.
     assert!(muted * 1_000 <= packets, "{muted} of {packets}");
 }

@@ -6,14 +6,13 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cluster::APPLY_VERSION;
 use serde_json::{Value, json};
 use tests::node::Node;
 use tests::place::Place;
 use tests::shortage::Clock;
-use tests::{http, netns, source, wait};
+use tests::{http, lane, netns, source, wait};
 
 /// The network that the samples were made on, without its last number.
 const THEN: &str = "127.0.27.";
@@ -198,6 +197,12 @@ fn download(node: &Node, path: &str) -> Option<Value> {
 
 /// A line of a node file with this test's addresses. Those of the links stand in the log, and stay.
 fn moved(line: &str, place: &Place) -> String {
+    if line == "[cluster]" {
+        return format!("{line}\ndetect = '{}ms'", lane::DETECT.as_millis());
+    }
+    if line.starts_with("detect") {
+        return String::new();
+    }
     if line.contains(":7000") {
         return line.to_owned();
     }

@@ -19,7 +19,8 @@ const HOLD_S: f64 = 20.0;
 #[test]
 fn t70_a_cluster_of_a_release_is_upgraded_node_by_node_with_calls_up() {
     let mut cluster = Trio::start(&released(), office);
-    let released_version = await_version(&cluster, |version| version > 0);
+    // A new cluster rises to the version of its program in one step. That of 0.1 is 3.
+    let released_version = await_version(&cluster, |version| version >= 3);
     let mut placed = 0;
     for id in 1..=3 {
         // The version must not rise while any node still runs the release.
