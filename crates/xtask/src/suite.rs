@@ -155,8 +155,14 @@ fn hooks() -> Result<(), Failure> {
 /// A rolling upgrade from a release to this program.
 fn upgrade_from(release: &'static str) -> Result<(), Failure> {
     let program = upgrade::program_of(release)?;
+    // Release 0.1 has no menus.
+    let filter = if release == upgrade::RELEASES[0] {
+        format!("{UPGRADE} - test(_in_a_menu_)")
+    } else {
+        UPGRADE.to_owned()
+    };
     in_both_lanes(|lane| {
-        lane.select_for_prove(UPGRADE).full_length().env("BANYAN_RELEASE", &program.to_string_lossy())
+        lane.select_for_prove(&filter).full_length().env("BANYAN_RELEASE", &program.to_string_lossy())
     })
 }
 
