@@ -17,13 +17,16 @@ pub enum Lane {
     Shared,
     /// A scenario in a module `timed`. It runs alone, and may assert durations.
     Timed,
-    /// No scenario, but a program such as the benchmark. The harness changes no setting and adds no wait.
+    /// The benchmark. The harness changes no setting and adds no wait.
     Bench,
 }
 
 impl Lane {
     /// The lane of the running test, from its name.
     pub fn current() -> Lane {
+        if std::env::current_exe().is_ok_and(|program| program.ends_with("bench")) {
+            return Lane::Bench;
+        }
         match std::env::var("NEXTEST_TEST_NAME") {
             Ok(name) => Lane::of(&name),
             // `cargo test` names each test's thread.
@@ -32,13 +35,7 @@ impl Lane {
     }
 
     fn of(test: &str) -> Lane {
-        if !test.starts_with("scenarios::") {
-            Lane::Bench
-        } else if test.contains("::timed::") {
-            Lane::Timed
-        } else {
-            Lane::Shared
-        }
+        if test.contains("::timed::") { Lane::Timed } else { Lane::Shared }
     }
 }
 
@@ -72,7 +69,12 @@ pub fn node_dir() -> TempDir {
     let is_usable = statvfs(TMPFS).is_ok_and(|mount| {
         mount.f_bavail * mount.f_frsize >= TMPFS_FREE_MIN && !mount.f_flag.contains(StatVfsMountFlags::NOEXEC)
     });
-    if !is_usable || Lane::current() == Lane::Bench {
+    let measures_disk = match Lane::current() {
+        Lane::Shared => false,
+        Lane::Timed => crate::proving(),
+        Lane::Bench => true,
+    };
+    if !is_usable || measures_disk {
         return disk_dir();
     }
     TempDir::with_prefix_in(PREFIX, TMPFS).expect("a temporary directory")
@@ -99,6 +101,5 @@ mod tests {
         assert_eq!(Lane::of("scenarios::t20_nat::a_timed_call"), Lane::Shared);
         assert_eq!(Lane::of("scenarios::t20_nat::timed::audio_returns"), Lane::Timed);
         assert_eq!(Lane::of("scenarios::timed::t10_load::over_udp"), Lane::Timed);
-        assert_eq!(Lane::of("main"), Lane::Bench);
     }
 }

@@ -28,7 +28,8 @@ pub fn failure_report(id: u8, metrics: io::Result<Answer>, log: &str) -> String 
     // Each election begins a term.
     let elections = count("banyan_raft_term");
     // The log also covers the node's earlier processes.
-    let stalls = log.matches("stood still").count();
+    // Its lease and its watch of the machine may both report one stall.
+    let stalls = log.matches("node stood still").count().max(log.matches("process stood still").count());
     format!(
         "node {id}: shed calls: {shed}{reasons}; elections: {elections}; stalls: {stalls}. Its log ends:\n{}",
         process::tail(log, 30)

@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output};
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -291,9 +292,9 @@ impl Node {
     #[track_caller]
     pub fn settle(&self, at_least: usize) -> Vec<Record> {
         wait::until("no call is up", || self.calls().is_some_and(|calls| calls.is_empty()));
-        let overview = http::get(self.http(), "/v1/overview").map(|answer| answer.body).unwrap_or_default();
-        let overview: Value = serde_json::from_str(&overview).unwrap_or_default();
-        let made = overview["calls"]["placed"].as_u64().unwrap_or(0);
+        let overview = http::get(self.http(), "/v1/overview").expect("the node responds").body;
+        let overview: Value = serde_json::from_str(&overview).expect("JSON");
+        let made = overview["calls"]["placed"].as_u64().expect("the number of calls so far");
         let mut records = Vec::new();
         let complete = wait::for_some(|| {
             records = self.cdrs();
@@ -306,6 +307,17 @@ impl Node {
             records.len()
         );
         records
+    }
+
+    /// Waits until it has received the INVITEs and ACKs of this many calls, and has committed them.
+    #[track_caller]
+    pub fn await_acks(&self, calls: u32) {
+        wait::until("the ACKs have arrived", || {
+            self.metric("banyan_requests_received_total") >= Some(f64::from(2 * calls))
+        });
+        // No counter shows an ACK that is on its way between two threads.
+        wait::pass(Duration::from_millis(500));
+        wait::until("the ACKs are committed", || self.metric("banyan_proposals_waiting") == Some(0.0));
     }
 
     /// The sum of a metric over its labels; `None` when it is not exported.

@@ -46,19 +46,24 @@ pub fn await_version(version: u32, get: impl Fn(&str) -> io::Result<Answer>) {
 /// The last applied log index of each reachable member. Fails if one is slow or paused, and not evicted yet.
 fn applied_indexes(origin: u8, get: impl Fn(u8, &str) -> io::Result<Answer>) -> io::Result<Vec<u64>> {
     let body = |id: u8, path: &str| match get(id, path) {
-        Ok(answer) => Ok(answer.body),
+        Ok(Answer { status: 200, body }) => Ok(Some(body)),
+        // It is still starting, and `wait_ready` will wait for it.
+        Ok(Answer { status: 503, .. }) => Ok(None),
+        Ok(answer) => Err(io::Error::other(answer.body)),
         Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => Err(error),
-        // The process is not running.
-        Err(_) => Ok(String::new()),
+        // The process is not running, or serves only HTTPS.
+        Err(_) => Ok(None),
     };
-    let members: Value = serde_json::from_str(&body(origin, "/v1/nodes")?).unwrap_or_default();
     let mut indexes = Vec::new();
-    for member in members["items"].as_array().into_iter().flatten() {
-        if member["alive"] == true {
-            let id = member["id"].as_u64().expect("a member has an id") as u8;
-            if let Some(index) = metrics::sum(&body(id, "/metrics")?, "banyan_log_applied_index") {
-                indexes.push(index as u64);
-            }
+    let Some(members) = body(origin, "/v1/nodes")? else { return Ok(indexes) };
+    let members: Value = serde_json::from_str(&members)?;
+    for member in members["items"].as_array().expect("a list of nodes") {
+        let id = member["id"].as_u64().expect("a member has an id") as u8;
+        if member["alive"] == true
+            && let Some(metrics) = body(id, "/metrics")?
+        {
+            let index = metrics::sum(&metrics, "banyan_log_applied_index").ok_or(ErrorKind::UnexpectedEof)?;
+            indexes.push(index as u64);
         }
     }
     Ok(indexes)

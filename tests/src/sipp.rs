@@ -104,9 +104,11 @@ impl Sipp {
     pub fn start(mut self) -> Running {
         let log = self.dir.join(format!("{}.out", self.name));
         let process = Process::start(&mut self.command, &log);
-        let process = process.expect("sipp starts; install it with `apt-get install sip-tester`");
+        let mut process = process.expect("sipp starts; install it with `apt-get install sip-tester`");
         wait::until("SIPp listens", || match self.listens {
             None => true,
+            // Its counts and errors will show why.
+            Some(_) if process.ended().is_some() => true,
             Some(Transport::Udp) => wait::is_bound(self.local),
             Some(Transport::Tcp | Transport::Tls) => wait::is_listening(self.local),
         });

@@ -223,47 +223,6 @@ async fn receive(at: &UdpSocket, is_it: impl Fn(&str) -> bool) -> Option<String>
     tokio::time::timeout(Duration::from_millis(700), heard).await.ok()
 }
 
-/// EX32: trunk, number, address, target. Each step opens its own direction and no other.
-#[tokio::test]
-async fn ex32_a_trunk_is_provisioned_step_by_step_and_each_direction_works_from_its_own() {
-    let bench = Bench::start(None, 0).await;
-    let bind = async |at| UdpSocket::bind((at, 0)).await.expect("loopback");
-    let (pbx, carrier) = (bind("127.0.0.2").await, bind("127.0.0.3").await);
-    let put = async |path: &str, body: Value| {
-        let answer = bench.ask("PUT", path, "application/json", &body.to_string()).await;
-        assert_eq!(answer.status, 200, "{}", answer.body);
-    };
-    let at = |socket: &UdpSocket| format!("sip:{}", socket.local_addr().expect("bound"));
-    let gateway = json!({
-        "name": "carrier", "targets": [at(&carrier)], "media": {"mode": "direct"}, "probe": {"interval": "0s"},
-    });
-    put("/v1/gateways/carrier", gateway).await;
-    let own = "+31201234567";
-    let is_invite = |text: &str| text.starts_with("INVITE ");
-    let outbound = async || {
-        let refused = place_call(&pbx, bench.sip, "+4930123456").await;
-        (refused, receive(&carrier, is_invite).await.is_some())
-    };
-
-    let mut trunk = json!({"name": "their_trunk", "media": {"mode": "direct"}, "probe": {"interval": "0s"}});
-    put("/v1/trunks/their_trunk", trunk.clone()).await;
-    assert_eq!(place_call(&carrier, bench.sip, own).await, Some(404), "nobody has the number");
-    put("/v1/numbers/%2B31201234567", json!({"e164": own, "trunk": "their_trunk"})).await;
-    assert_eq!(place_call(&carrier, bench.sip, own).await, Some(480), "it leads nowhere");
-    assert_eq!(outbound().await, (None, false), "the address is a stranger's");
-
-    trunk["access"] = json!({"networks": ["127.0.0.2/32"]});
-    put("/v1/trunks/their_trunk", trunk.clone()).await;
-    assert_eq!(outbound().await, (None, true));
-    assert_eq!(place_call(&carrier, bench.sip, own).await, Some(480));
-
-    trunk["delivery"] = json!({"targets": [at(&pbx)]});
-    put("/v1/trunks/their_trunk", trunk).await;
-    assert_eq!(place_call(&carrier, bench.sip, own).await, None, "it rings");
-    let rings = receive(&pbx, is_invite).await;
-    assert!(rings.is_some_and(|text| text.starts_with("INVITE sip:+31201234567@127.0.0.2")));
-}
-
 /// Answers every OPTIONS, as a PBX that is well does.
 async fn answer_options(socket: UdpSocket) {
     let mut buffer = vec![0; 65_536];
@@ -514,4 +473,51 @@ fn answered(seq: u64, trunk: &str, events: &str, packets_b: u64) -> String {
              \"2026-11-21T05:00:09.000Z\",\"sip_status\":200,\"events\":[{events}],\"packets_a\":150,\
              \"packets_b\":{packets_b},\"attempts\":[{{\"target\":\"flow:menu\"}},{{\"target\":\"sip:pbx\"}}]}}\n"
     )
+}
+
+/// A response that takes over 700 ms counts as none.
+mod timed {
+    use super::*;
+
+    /// EX32: trunk, number, address, target. Each step opens its own direction and no other.
+    #[tokio::test]
+    async fn ex32_a_trunk_is_provisioned_step_by_step_and_each_direction_works_from_its_own() {
+        let bench = Bench::start(None, 0).await;
+        let bind = async |at| UdpSocket::bind((at, 0)).await.expect("loopback");
+        let (pbx, carrier) = (bind("127.0.0.2").await, bind("127.0.0.3").await);
+        let put = async |path: &str, body: Value| {
+            let answer = bench.ask("PUT", path, "application/json", &body.to_string()).await;
+            assert_eq!(answer.status, 200, "{}", answer.body);
+        };
+        let at = |socket: &UdpSocket| format!("sip:{}", socket.local_addr().expect("bound"));
+        let gateway = json!({
+            "name": "carrier", "targets": [at(&carrier)], "media": {"mode": "direct"}, "probe": {"interval": "0s"},
+        });
+        put("/v1/gateways/carrier", gateway).await;
+        let own = "+31201234567";
+        let is_invite = |text: &str| text.starts_with("INVITE ");
+        let outbound = async || {
+            let refused = place_call(&pbx, bench.sip, "+4930123456").await;
+            (refused, receive(&carrier, is_invite).await.is_some())
+        };
+
+        let mut trunk =
+            json!({"name": "their_trunk", "media": {"mode": "direct"}, "probe": {"interval": "0s"}});
+        put("/v1/trunks/their_trunk", trunk.clone()).await;
+        assert_eq!(place_call(&carrier, bench.sip, own).await, Some(404), "nobody has the number");
+        put("/v1/numbers/%2B31201234567", json!({"e164": own, "trunk": "their_trunk"})).await;
+        assert_eq!(place_call(&carrier, bench.sip, own).await, Some(480), "it leads nowhere");
+        assert_eq!(outbound().await, (None, false), "the address is a stranger's");
+
+        trunk["access"] = json!({"networks": ["127.0.0.2/32"]});
+        put("/v1/trunks/their_trunk", trunk.clone()).await;
+        assert_eq!(outbound().await, (None, true));
+        assert_eq!(place_call(&carrier, bench.sip, own).await, Some(480));
+
+        trunk["delivery"] = json!({"targets": [at(&pbx)]});
+        put("/v1/trunks/their_trunk", trunk).await;
+        assert_eq!(place_call(&carrier, bench.sip, own).await, None, "it rings");
+        let rings = receive(&pbx, is_invite).await;
+        assert!(rings.is_some_and(|text| text.starts_with("INVITE sip:+31201234567@127.0.0.2")));
+    }
 }

@@ -163,11 +163,9 @@ impl Agent {
         self.give_all(now, || Input::HangUp);
     }
 
-    /// Makes every caller hang up or cancel now. Callees wait for their BYE or CANCEL.
-    pub(crate) fn hang_up_callers(&mut self, now: Instant) {
-        for number in (0..).take(self.callers.len()) {
-            self.give(now, CallRef::caller(number), Input::HangUp);
-        }
+    /// Makes one caller hang up or cancel now. Its callee waits for the BYE or CANCEL.
+    pub(crate) fn hang_up_caller(&mut self, now: Instant, number: u32) {
+        self.give(now, CallRef::caller(number), Input::HangUp);
     }
 
     /// Makes every ringing callee send its planned final response now.

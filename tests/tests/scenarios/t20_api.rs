@@ -140,15 +140,20 @@ fn t20_events_tell_of_calls_and_go_on_after_a_lost_connection() {
     callees.stop();
 }
 
-#[test]
-fn t20_a_thousand_streams_are_refused_in_time_and_no_call_notices() {
-    let trio = Trio::start(&Setup::default(), office);
-    let load = Load::start(trio.node(1).sip(), trio.pbx(), (100, 20), 1.0);
-    let streams: Vec<Stream> = (0..1_000).map(|_| Stream::open(trio.node(1), "")).collect();
-    let count = |status: u16| streams.iter().filter(|stream| stream.1 == status).count();
-    assert_eq!((count(200), count(503)), (200, 800));
-    let figures = load.figures();
-    assert_eq!((&figures["answered"], &figures["placed"]), (&json!(100), &json!(100)), "{figures}");
-    drop(streams);
-    wait::until("there is room again", || Stream::open(trio.node(1), "").1 == 200);
+/// With the default thresholds, the node must shed no call meanwhile.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn t20_a_thousand_streams_are_refused_in_time_and_no_call_notices() {
+        let trio = Trio::start(&Setup::default(), office);
+        let load = Load::start(trio.node(1).sip(), trio.pbx(), (100, 20), 1.0);
+        let streams: Vec<Stream> = (0..1_000).map(|_| Stream::open(trio.node(1), "")).collect();
+        let count = |status: u16| streams.iter().filter(|stream| stream.1 == status).count();
+        assert_eq!((count(200), count(503)), (200, 800));
+        let figures = load.figures();
+        assert_eq!((&figures["answered"], &figures["placed"]), (&json!(100), &json!(100)), "{figures}");
+        drop(streams);
+        wait::until("there is room again", || Stream::open(trio.node(1), "").1 == 200);
+    }
 }

@@ -23,7 +23,9 @@ fn home(node: &Node, name: &str, last: u8, timeout: &str, script: &str) -> Strin
 #[test]
 fn t20_slow_hooks_run_side_by_side_within_their_time_limits() {
     let mut node = Node::new();
-    let script = "echo $$ >> \"$0.pids\"; while [ -e \"$0\" ] && [ ! -e \"$0.released\" ]; do sleep 0.2; done; touch \"$0.ended\"";
+    let script = r#"echo $$ >> "$0.pids"
+        while [ -e "$0" ] && [ ! -e "$0.released" ]; do sleep 0.2; done
+        touch "$0.ended""#;
     let homes = home(&node, "patient", 81, "1h", script) + &home(&node, "hasty", 82, "1s", script);
     node.write_node_file(&(node.default_node_file() + &homes));
     node.spawn();

@@ -102,8 +102,7 @@ fn t20_a_clean_restart_warns_of_nothing() {
         let log = cluster.node(id).log().split_off(said);
         assert!(log.contains("drained"), "{log}");
         // Two warnings are legitimate here: the test's key is readable by others, and a busy machine pauses a node.
-        let is_true =
-            |line: &str| line.contains("can be read by others") || line.contains("this node stood still");
+        let is_true = |line: &str| line.contains("can be read by others") || line.contains("stood still");
         let warnings = log.lines().filter(|line| line.contains(" WARN ") || line.contains("ERROR "));
         let warnings: Vec<&str> = warnings.filter(|line| !is_true(line)).collect();
         assert!(warnings.is_empty(), "node {id}: {warnings:#?}");

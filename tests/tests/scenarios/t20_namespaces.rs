@@ -17,19 +17,24 @@ use tests::{lane, proving, wait};
 fn t20_a_killed_holders_calls_go_on_and_nobody_hears_of_it() {
     let mut hosts = stage(lane::DETECT);
     let leader = hosts.leader(1);
-    one_kill(&mut hosts, leader, false, (20, 3), &mut 0);
+    one_kill(&mut hosts, Kill { victim: leader, guard_too: false, talking: 20, ringing: 3 });
+}
+
+/// A node to kill, and its calls.
+struct Kill {
+    victim: u8,
+    guard_too: bool,
+    talking: usize,
+    /// For each of the three ways in which ringing ends.
+    ringing: usize,
 }
 
 /// Kills a node amid calls that talk and calls that ring, and starts it again. Gives how long its home was silent, and
 /// the longest silence of any call, in milliseconds.
-fn one_kill(
-    hosts: &mut Hosts,
-    victim: u8,
-    guard_too: bool,
-    (talking, ringing): (usize, usize),
-    records: &mut usize,
-) -> (f64, f64) {
+fn one_kill(hosts: &mut Hosts, kill: Kill) -> (f64, f64) {
+    let Kill { victim, guard_too, talking, ringing } = kill;
     let survivor = victim % 3 + 1;
+    let records_before = (1..=3).map(|node| hosts.records(node).len()).max().unwrap_or(0);
     let home = hosts.home_of(victim);
     let capture = Capture::start(&hosts.net, &["carrier", "pbx"]);
     let calls = [
@@ -78,8 +83,7 @@ fn one_kill(
     let first = first.expect("the survivor relays media").at - killed;
     let gap = assert_ended(&reports);
 
-    *records += placed;
-    assert_recorded(hosts, survivor, *records);
+    assert_recorded(hosts, survivor, records_before + placed);
     hosts.wait_even();
     println!(
         "node {victim} killed, guard too: {guard_too}; silent for {} ms, gap {gap} ms",
@@ -336,15 +340,18 @@ const TURN_MIN: Duration = Duration::from_millis(300);
 mod timed {
     use super::*;
 
+    const GAP_MS_MAX: f64 = 5_000.0;
+
     /// Measures the published gaps. Only `cargo xtask prove` runs it.
     #[test]
     fn t20_thirty_kills_lose_none_of_four_hundred_calls() {
         let mut hosts = stage(Duration::from_millis(500));
-        let mut records = 0;
         let (mut first_ms, mut gaps_ms) = (Vec::new(), Vec::new());
         for round in 0..30 {
             // In every fourth round the guard dies with its server, so only a timeout can detect the failure.
-            let (first, gap) = one_kill(&mut hosts, round % 3 + 1, round % 4 == 3, (300, 34), &mut records);
+            let kill = Kill { victim: round % 3 + 1, guard_too: round % 4 == 3, talking: 300, ringing: 34 };
+            let (first, gap) = one_kill(&mut hosts, kill);
+            assert!(gap < GAP_MS_MAX, "{gap} ms");
             first_ms.push(first);
             gaps_ms.push(gap);
         }
@@ -390,7 +397,8 @@ mod timed {
         }
         let report = calls.finish();
         let frames = capture.finish();
-        assert_ended(&[report]);
+        let gap = assert_ended(&[report]);
+        assert!(gap < GAP_MS_MAX, "{gap} ms");
         assert_one_sender_at_a_time(&hosts, &frames);
         let hardware = hosts.net.hardware(Hosts::host(lone));
         let floating: BTreeSet<Ipv4Addr> = (1..=3).map(home_address).collect();

@@ -141,9 +141,9 @@ fn t21_a_living_node_that_is_needed_is_not_removed() {
 fn t21_a_node_that_stands_still_for_half_a_minute_loses_no_call() {
     let cluster = trio();
     let calls = held_office_calls(cluster.home(1), cluster.pbx(), 20);
-    // The last ACK arrives. On this one machine the stopped process keeps its sockets, and what is sent to them.
-    wait::pass(Duration::from_secs(1));
     let holder = cluster.holder(cluster.node(1), 1).expect("somebody holds them");
+    // On this one machine the stopped process keeps its sockets, and what is sent to them.
+    cluster.node(holder).await_acks(20);
     let other = holder % 3 + 1;
     let process = cluster.node(holder).process().expect("it runs");
     process.signal(Signal::STOP);

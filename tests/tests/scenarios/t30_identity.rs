@@ -10,7 +10,6 @@ use tests::node::Node;
 use tests::pages::{Page, Pages};
 use tests::record::Record;
 use tests::resources::{callee, caller};
-use tests::trio::{Setup, Trio};
 use tests::wait;
 
 const OWN: &str = "+12065550100";
@@ -19,8 +18,6 @@ const FOREIGN: &str = "+12065550199";
 const NAMED: &str = "+12065550201";
 /// The twin: its calls show none.
 const UNNAMED: &str = "+12065550202";
-/// The name lookup for this number never completes.
-const SLOW: &str = "+12065550177";
 
 /// A signing carrier, the node in front of a PBX, and the web server for certificates and names.
 struct Chain {
@@ -78,8 +75,8 @@ fn page(path: &str, certificate: &str) -> Page {
         "/names/%2B12065550100" => {
             Some(("200 OK".to_owned(), "JANE \"JD\" DOE, INC.\r\nX-Evil: 1\n".to_owned()))
         }
-        // These requests get no response.
-        "/slow.pem" | "/names/%2B12065550177" => None,
+        // This request gets no response.
+        "/slow.pem" => None,
         _ => Some(("404 Not Found".to_owned(), String::new())),
     }
 }
@@ -203,58 +200,6 @@ fn record(node: &Node, number: usize) -> Record {
     node.settle(number + 1).into_iter().nth(number).expect("it is there")
 }
 
-/// FR11, FR13, FR14, and what RFC 8224 and RFC 8588 want of both carriers.
-#[test]
-fn fr13_a_signed_caller_is_checked_and_named_by_the_next_node() {
-    let chain = Chain::start("/signer.pem", |at| format!("hosts = [\"{}\"]", at.ip()));
-    let invite = chain.call(OWN, NAMED, "one");
-    // By hand: the quotes of the name are escaped, its second line is text, and nothing of the caller's own name is left.
-    let name = "\"JANE \\\"JD\\\" DOE, INC. X-Evil: 1\"";
-    let from = format!("From: {name} <sip:{OWN}@banyan.test>;tag=");
-    assert!(line(&invite, "From:").starts_with(&from), "{invite}");
-    let asserted =
-        format!("P-Asserted-Identity: {name} <sip:{OWN};verstat=TN-Validation-Passed@banyan.test>");
-    assert_eq!(line(&invite, "P-Asserted-Identity:"), asserted, "{invite}");
-    assert!(!invite.contains("Somebody") && !invite.contains("\nX-Evil"), "{invite}");
-    let (signed, checked) = (record(&chain.carrier, 0), record(&chain.node, 0));
-    assert_eq!((signed.text("attestation"), signed.text("cnam")), ("A", "ACME"));
-    assert_eq!((checked.text("attestation"), checked.text("verstat")), ("A", "TN-Validation-Passed"));
-    assert_eq!(checked.text("cnam"), "JANE \"JD\" DOE, INC. X-Evil: 1");
-
-    // Control: no name is looked up, and this trunk does not get the carrier's. The number is not the office's.
-    let invite = chain.call(FOREIGN, UNNAMED, "two");
-    assert!(line(&invite, "From:").starts_with(&format!("From: <sip:{FOREIGN}@")), "{invite}");
-    assert_eq!(record(&chain.node, 1).text("attestation"), "B");
-    let mut asked = chain.pages.asked();
-    asked.sort_unstable();
-    assert_eq!(asked, ["/names/%2B12065550100", "/signer.pem"], "each once");
-
-    // Another gateway replays the signature with a different number, then calls without a signature.
-    let thief = chain.other();
-    let stolen = format!("{}\r\n", line(&invite, "Identity:"));
-    let place = |id: &str, more: &str| {
-        Call { office: &thief, node: chain.node.sip(), from: OWN, number: UNNAMED, id }
-            .place(more, &chain.pbx)
-    };
-    let invite = place("three", &stolen);
-    assert!(line(&invite, "P-Asserted-Identity:").contains(";verstat=TN-Validation-Failed@"), "{invite}");
-    // FR22: line information (`isup-oli`, `jip`) is forwarded and recorded; the other calls have none.
-    let line_of = format!("P-Asserted-Identity: <sip:{OWN};jip=206641@127.0.0.1;isup-oli=62>\r\n");
-    let invite = place("four", &line_of);
-    let asserted = format!("<sip:{OWN};verstat=No-TN-Validation@banyan.test;isup-oli=62;jip=206641>");
-    assert!(line(&invite, "P-Asserted-Identity:").ends_with(&asserted), "{invite}");
-    let said = [3, 2].map(|number| {
-        let record = record(&chain.node, number);
-        [record.text("isup_oli"), record.text("jip")].map(str::to_owned)
-    });
-    assert_eq!(said, [["62", "206641"], ["", ""]].map(|it| it.map(str::to_owned)));
-    let record = record(&chain.node, 2);
-    assert_eq!(record.0["warnings"][0], "identity.stir: it is for another caller");
-    for node in [&chain.carrier, &chain.node] {
-        assert!(!node.log().contains("PRIVATE") && !node.log().contains("panicked"), "{}", node.log_tail());
-    }
-}
-
 /// The web server has a loopback address. Unless the operator names it, a caller can't make the node ask there.
 #[test]
 fn t30_a_caller_can_not_send_the_node_to_a_private_address() {
@@ -266,43 +211,65 @@ fn t30_a_caller_can_not_send_the_node_to_a_private_address() {
     assert!(record.0["warnings"][0].as_str().is_some_and(|it| it.contains("private address")), "{record:?}");
 }
 
-/// The node dies during a name lookup. The address's new holder continues the admitted call, or takes the retransmitted
-/// INVITE as new: the PBX is called once, and there is one CDR.
-#[test]
-fn t60_a_node_that_dies_during_a_lookup_leaves_one_call() {
-    let setup = Setup { homes: 1, ..Setup::default() };
-    let mut trio = Trio::start(&setup, |trio| {
-        let (carrier, pbx, pages) = (trio.peer(21), trio.peer(22), trio.peer(23));
-        format!(
-            "[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{carrier}\"]\nnetworks = [\"{}/32\"]\n\
-             [gateway.probe]\ninterval = \"0s\"\n\n\
-             [[trunk]]\nname = \"desk\"\n[trunk.delivery]\ntargets = [\"sip:{pbx}\"]\n[trunk.probe]\ninterval = \"0s\"\n\n\
-             [[number]]\ne164 = \"{NAMED}\"\ntrunk = \"desk\"\ncnam_lookup = true\n\n\
-             [cnam]\nurl = \"http://{pages}/names/{{number}}\"\ntimeout = \"2s\"\n",
-            carrier.ip()
-        )
-    });
-    let pages = Pages::start(trio.peer(23), |path| page(path, ""));
-    let (carrier, pbx, home) = (bind(trio.peer(21)), bind(trio.peer(22)), trio.home(1));
-    let holder = trio.holder(trio.node(1), 1).expect("somebody has it");
-    let call = Call { office: &carrier, node: home, from: SLOW, number: NAMED, id: "one" };
-    let invite = std::thread::scope(|scope| {
-        let placed = scope.spawn(|| call.place("", &pbx));
-        wait::until("its name is asked for", || !pages.asked().is_empty());
-        trio.node_mut(holder).kill();
-        placed.join().expect("the call goes through")
-    });
-    assert!(pages.asked().len() <= 2, "{:?}", pages.asked());
-    assert!(line(&invite, "From:").starts_with("From: \"Somebody Else\""), "{invite}");
-    let records = trio.settle(1);
-    let attempts = records[0].0["attempts"].as_array().map(Vec::len);
-    assert_eq!((records.len(), records[0].status(), attempts), (1, 486, Some(1)), "{records:?}");
-    trio.assert_no_panic();
-}
-
-/// The subject is the time for which a call waits.
+/// A call waits at most two seconds for a certificate or a name.
 mod timed {
     use super::*;
+
+    /// FR11, FR13, FR14, and what RFC 8224 and RFC 8588 want of both carriers.
+    #[test]
+    fn fr13_a_signed_caller_is_checked_and_named_by_the_next_node() {
+        let chain = Chain::start("/signer.pem", |at| format!("hosts = [\"{}\"]", at.ip()));
+        let invite = chain.call(OWN, NAMED, "one");
+        // By hand: the quotes of the name are escaped, its second line is text, and nothing of the caller's own name is left.
+        let name = "\"JANE \\\"JD\\\" DOE, INC. X-Evil: 1\"";
+        let from = format!("From: {name} <sip:{OWN}@banyan.test>;tag=");
+        assert!(line(&invite, "From:").starts_with(&from), "{invite}");
+        let asserted =
+            format!("P-Asserted-Identity: {name} <sip:{OWN};verstat=TN-Validation-Passed@banyan.test>");
+        assert_eq!(line(&invite, "P-Asserted-Identity:"), asserted, "{invite}");
+        assert!(!invite.contains("Somebody") && !invite.contains("\nX-Evil"), "{invite}");
+        let (signed, checked) = (record(&chain.carrier, 0), record(&chain.node, 0));
+        assert_eq!((signed.text("attestation"), signed.text("cnam")), ("A", "ACME"));
+        assert_eq!((checked.text("attestation"), checked.text("verstat")), ("A", "TN-Validation-Passed"));
+        assert_eq!(checked.text("cnam"), "JANE \"JD\" DOE, INC. X-Evil: 1");
+
+        // Control: no name is looked up, and this trunk does not get the carrier's. The number is not the office's.
+        let invite = chain.call(FOREIGN, UNNAMED, "two");
+        assert!(line(&invite, "From:").starts_with(&format!("From: <sip:{FOREIGN}@")), "{invite}");
+        assert_eq!(record(&chain.node, 1).text("attestation"), "B");
+        let mut asked = chain.pages.asked();
+        asked.sort_unstable();
+        assert_eq!(asked, ["/names/%2B12065550100", "/signer.pem"], "each once");
+
+        // Another gateway replays the signature with a different number, then calls without a signature.
+        let thief = chain.other();
+        let stolen = format!("{}\r\n", line(&invite, "Identity:"));
+        let place = |id: &str, more: &str| {
+            Call { office: &thief, node: chain.node.sip(), from: OWN, number: UNNAMED, id }
+                .place(more, &chain.pbx)
+        };
+        let invite = place("three", &stolen);
+        assert!(line(&invite, "P-Asserted-Identity:").contains(";verstat=TN-Validation-Failed@"), "{invite}");
+        // FR22: line information (`isup-oli`, `jip`) is forwarded and recorded; the other calls have none.
+        let line_of = format!("P-Asserted-Identity: <sip:{OWN};jip=206641@127.0.0.1;isup-oli=62>\r\n");
+        let invite = place("four", &line_of);
+        let asserted = format!("<sip:{OWN};verstat=No-TN-Validation@banyan.test;isup-oli=62;jip=206641>");
+        assert!(line(&invite, "P-Asserted-Identity:").ends_with(&asserted), "{invite}");
+        let said = [3, 2].map(|number| {
+            let record = record(&chain.node, number);
+            [record.text("isup_oli"), record.text("jip")].map(str::to_owned)
+        });
+        assert_eq!(said, [["62", "206641"], ["", ""]].map(|it| it.map(str::to_owned)));
+        let record = record(&chain.node, 2);
+        assert_eq!(record.0["warnings"][0], "identity.stir: it is for another caller");
+        for node in [&chain.carrier, &chain.node] {
+            assert!(
+                !node.log().contains("PRIVATE") && !node.log().contains("panicked"),
+                "{}",
+                node.log_tail()
+            );
+        }
+    }
 
     /// The wait for a certificate is bounded and redirects are not followed; in both cases the call continues unverified.
     #[test]

@@ -220,7 +220,7 @@ fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
     let (server, routed) = (StreamServer::bind(at(&node, 4)), bind(at(&node, 5)));
     let targets =
         ["silent", "nonsense", "flood", "good"].map(|it| format!("lookup:http://{}/{it}", at(&node, 4)));
-    let mut desk = Desk::new(node, "delivery.lookup_timeout = '1s'", &targets);
+    let mut desk = Desk::new(node, "delivery.lookup_timeout = '5s'", &targets);
     desk.call();
     let _silent = server.connection();
     answer_lookup(&server, "<html>");

@@ -93,12 +93,17 @@ fn assert_records(records: &[Record], calls: usize) {
     let ids: BTreeSet<_> = records.iter().map(|record| record.text("id")).collect();
     assert_eq!(ids.len(), calls, "no record twice");
     let (refused, admitted): (Vec<_>, Vec<_>) = records.iter().partition(|record| record.status() == 503);
+    let admitted: Vec<_> = admitted.iter().map(|call| (call.seq(), call.time_ms("started_at"))).collect();
     for refusal in &refused {
+        let refused_seq = refusal.seq();
         // A call held a slot if it began no later than the refused one, and its end is later in the log.
         let at = refusal.time_ms("started_at").expect("a record has its times");
-        let held_slot = |call: &Record| call.time_ms("started_at") <= Some(at) && call.seq() > refusal.seq();
-        let up = admitted.iter().filter(|call| held_slot(call)).count();
+        let starts = admitted.iter().filter(|(seq, _)| *seq > refused_seq).map(|(_, start)| *start);
+        let up = starts.clone().filter(|start| *start <= Some(at)).count();
         assert!(up >= LIMIT, "refused at {} with {up} calls up: {}", refusal.text("started_at"), refusal.0);
+        // Within one millisecond the order is unknown.
+        let earlier = starts.filter(|start| *start < Some(at)).count();
+        assert!(earlier <= LIMIT, "{earlier} calls were up at {}", refusal.text("started_at"));
     }
 }
 

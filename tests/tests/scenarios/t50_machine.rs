@@ -140,35 +140,6 @@ fn t50_a_client_of_the_api_that_does_not_read_loses_its_connection() {
     assert!(node.resident_kib() < 256 << 10, "{} KiB", node.resident_kib());
 }
 
-/// A PBX that hangs with its connection open.
-#[test]
-fn t50_a_sip_peer_that_does_not_read_loses_its_connection_and_no_call_waits() {
-    let mut node = Node::new();
-    node.start();
-    let pbx = SocketAddr::from((node.place().address(202), 5080));
-    node.apply(&office_at(pbx));
-    let socket = net::socket(AddressFamily::INET, SocketType::STREAM, None).expect("a socket");
-    net::bind(&socket, &SocketAddr::new(pbx.ip(), 0)).expect("the PBX's address");
-    net::connect(&socket, &node.sip()).expect("the node listens");
-    let mut client = TcpStream::from(socket);
-    client.set_nonblocking(true).expect("the kernel can do that");
-    let (from, to) = (client.local_addr().expect("it is bound"), node.sip());
-    let question = format!(
-        "OPTIONS sip:{to} SIP/2.0\r\nVia: SIP/2.0/TCP {from};branch=z9hG4bKhangs\r\nMax-Forwards: 70\r\n\
-         From: <sip:pbx@{from}>;tag=1\r\nTo: <sip:{to}>\r\nCall-ID: hangs@{from}\r\nCSeq: 1 OPTIONS\r\n\
-         Content-Length: 0\r\n\r\n"
-    );
-    let load = Load::start(node.sip(), pbx, (20, 2), 1.0);
-    ask_until_it_ends(&mut client, &question);
-    let figures = load.figures();
-    assert_eq!(
-        (&figures["completed"], &figures["failed"]),
-        (&20.into(), &serde_json::json!({})),
-        "{figures}"
-    );
-    assert!(node.resident_kib() < 256 << 10, "{} KiB", node.resident_kib());
-}
-
 /// Sends requests without reading. The node first stops reading them, then closes the connection.
 fn ask_until_it_ends(client: &mut TcpStream, question: &str) {
     let (mut sent, mut is_full) = (0, false);
@@ -184,4 +155,38 @@ fn ask_until_it_ends(client: &mut TcpStream, question: &str) {
         }
     });
     assert!(is_full, "the node took questions without end");
+}
+
+/// With the default thresholds, the node must shed no call meanwhile.
+mod timed {
+    use super::*;
+
+    /// A PBX that hangs with its connection open.
+    #[test]
+    fn t50_a_sip_peer_that_does_not_read_loses_its_connection_and_no_call_waits() {
+        let mut node = Node::new();
+        node.start();
+        let pbx = SocketAddr::from((node.place().address(202), 5080));
+        node.apply(&office_at(pbx));
+        let socket = net::socket(AddressFamily::INET, SocketType::STREAM, None).expect("a socket");
+        net::bind(&socket, &SocketAddr::new(pbx.ip(), 0)).expect("the PBX's address");
+        net::connect(&socket, &node.sip()).expect("the node listens");
+        let mut client = TcpStream::from(socket);
+        client.set_nonblocking(true).expect("the kernel can do that");
+        let (from, to) = (client.local_addr().expect("it is bound"), node.sip());
+        let question = format!(
+            "OPTIONS sip:{to} SIP/2.0\r\nVia: SIP/2.0/TCP {from};branch=z9hG4bKhangs\r\nMax-Forwards: 70\r\n\
+             From: <sip:pbx@{from}>;tag=1\r\nTo: <sip:{to}>\r\nCall-ID: hangs@{from}\r\nCSeq: 1 OPTIONS\r\n\
+             Content-Length: 0\r\n\r\n"
+        );
+        let load = Load::start(node.sip(), pbx, (20, 2), 1.0);
+        ask_until_it_ends(&mut client, &question);
+        let figures = load.figures();
+        assert_eq!(
+            (&figures["completed"], &figures["failed"]),
+            (&20.into(), &serde_json::json!({})),
+            "{figures}"
+        );
+        assert!(node.resident_kib() < 256 << 10, "{} KiB", node.resident_kib());
+    }
 }

@@ -133,22 +133,6 @@ fn t50_files_on_a_full_disk_go_on_when_there_is_room_and_have_each_record_once()
 }
 
 #[test]
-fn t50_calls_do_not_notice_a_sink_that_hangs() {
-    let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
-    // A server that accepts connections and never responds.
-    let silent = TcpListener::bind((node.place().address(4), 8000)).expect("the port is free");
-    node.apply(&format!(
-        "[[sink]]\nname = \"billing\"\nhttp = \"http://{}/\"\n\n[[sink]]\nname = \"other\"\nfiles = \"{}\"\n",
-        silent.local_addr().expect("it is bound"),
-        node.dir().join("records").display()
-    ));
-    calls(&node, 100);
-    wait::until("the other sink has all", || described(&node, "other")["delivered_seq"] == 100);
-    let hung = described(&node, "billing");
-    assert!(hung["behind"] == 100 && hung["delay_s"].as_i64() >= Some(0), "{hung}");
-}
-
-#[test]
 fn t50_not_every_secured_database_is_believed() {
     let mut node = Node::new();
     let authority = Authority::new(node.dir());
@@ -215,4 +199,25 @@ fn await_delivered(node: &Node, number: u64) {
 fn described(node: &Node, sink: &str) -> Value {
     let answer = tests::http::get(node.http(), &format!("/v1/sinks/{sink}?describe=true"));
     answer.ok().and_then(|answer| serde_json::from_str(&answer.body).ok()).unwrap_or_default()
+}
+
+/// With the default thresholds, the node must shed no call meanwhile.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn t50_calls_do_not_notice_a_sink_that_hangs() {
+        let node = Node::with_resources(|node| office_and_carrier(node, Transport::Udp, 1_000));
+        // A server that accepts connections and never responds.
+        let silent = TcpListener::bind((node.place().address(4), 8000)).expect("the port is free");
+        node.apply(&format!(
+            "[[sink]]\nname = \"billing\"\nhttp = \"http://{}/\"\n\n[[sink]]\nname = \"other\"\nfiles = \"{}\"\n",
+            silent.local_addr().expect("it is bound"),
+            node.dir().join("records").display()
+        ));
+        calls(&node, 100);
+        wait::until("the other sink has all", || described(&node, "other")["delivered_seq"] == 100);
+        let hung = described(&node, "billing");
+        assert!(hung["behind"] == 100 && hung["delay_s"].as_i64() >= Some(0), "{hung}");
+    }
 }

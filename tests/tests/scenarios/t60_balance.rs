@@ -107,7 +107,10 @@ fn t60_what_was_paid_is_in_a_backup() {
 fn t60_a_daily_cap_is_never_exceeded_while_a_node_dies() {
     let prices = "increments = [60, 60]\nrates = [{ prefix = \"+31\", per_minute = \"0.11\" }]";
     let mut trio = start(&Setup { homes: 3, ..Setup::default() }, prices);
-    let (calls_each, rate, cap, spent) = length((40, 10, "6.65", "6.6"), (200, 34, "33.05", "33"));
+    let calls_each = length(40, 200);
+    let rate = length(10, 34);
+    let cap = length("6.65", "33.05");
+    let spent = length("6.6", "33");
     let paid = 3 * calls_each / 2;
     trio.node(1).apply(&format!("[[tenant]]\nname = \"house\"\ncap_per_day = \"{cap}\"\n"));
     let _callees =

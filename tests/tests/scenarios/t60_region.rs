@@ -88,6 +88,7 @@ fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
         rate: 20.0,
         ..LoadArgs::new(own, trio.peer(CARRIER))
     });
+    trio.node(holder).await_acks(10);
     trio.node_mut(holder).kill();
     wait::until("the calls have moved", || {
         trio.running().filter_map(|node| node.metric("banyan_rehomed_calls_total")).sum::<f64>() >= 10.0

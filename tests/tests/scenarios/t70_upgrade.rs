@@ -1,20 +1,17 @@
 //! A rolling upgrade from a release, with calls up: `cargo xtask prove --only upgrade` builds that program and names it
 //! in `BANYAN_RELEASE`.
 
-use std::time::Duration;
-
 use cluster::APPLY_VERSION;
+use peer::load::LoadArgs;
 use serde_json::Value;
+use tests::held_calls::HeldCalls;
 use tests::node::{Node, instead};
-use tests::orders::{Load, office};
+use tests::orders::{NUMBER, office};
 use tests::stack::{Stack, Telephone};
 use tests::trio::{Setup, Trio, items};
 use tests::{http, wait};
 
 use super::t30_flow::{self, AGENT_HERTZ, CALLER_HERTZ, MENU};
-
-/// Calls are up while each node is changed.
-const HOLD_S: f64 = 20.0;
 
 #[test]
 fn t70_a_cluster_of_a_release_is_upgraded_node_by_node_with_calls_up() {
@@ -26,17 +23,14 @@ fn t70_a_cluster_of_a_release_is_upgraded_node_by_node_with_calls_up() {
         // The version must not rise while any node still runs the release.
         assert_eq!(await_version(&cluster, |version| version >= released_version), released_version);
         // Half of the calls are up when the node goes, and half begin while old and new nodes are one cluster.
-        let load = Load::start(cluster.home(id), cluster.pbx(), (40, 4), HOLD_S);
+        let to_home = LoadArgs::new(cluster.home(id), cluster.pbx());
+        let calls = HeldCalls::start(LoadArgs { calls: 40, rate: 4.0, from: NUMBER.to_owned(), ..to_home });
         placed += 40;
-        wait::pass(Duration::from_secs(5));
+        calls.await_answered(20);
         upgrade(&mut cluster, id);
-        let figures = load.figures();
-        let failed = &figures["failed"];
-        assert_eq!(
-            (&figures["completed"], failed),
-            (&40.into(), &serde_json::json!({})),
-            "node {id}: {figures}"
-        );
+        calls.await_final_responses(40);
+        let report = calls.hang_up();
+        assert_eq!((report.completed, report.failures()), (40, 0), "node {id}: {report:?}");
         assert_agree(&cluster);
     }
     // The release may already have this version, in which case nothing is raised.
@@ -126,7 +120,7 @@ fn await_version(cluster: &Trio, is_expected: impl Fn(u64) -> bool) -> u64 {
         (is_expected(first) && versions.iter().all(|version| *version == Some(first))).then_some(first)
     });
     assert!(agreed.is_some(), "unexpected apply_version at the nodes: {versions:?}");
-    agreed.unwrap_or_default()
+    agreed.expect("it was checked")
 }
 
 fn apply_version(node: &Node) -> Option<u64> {

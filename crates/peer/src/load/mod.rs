@@ -88,7 +88,7 @@ impl Progress {
 /// A command to a run whose calls are in progress.
 #[derive(Debug)]
 pub enum Command {
-    /// Every caller sends BYE or CANCEL now.
+    /// Every caller sends BYE or CANCEL.
     HangUp,
     /// Every ringing callee sends its planned final response now.
     FinishRinging,
@@ -209,15 +209,12 @@ async fn schedule(
     }
     let deadline = world.clock.now() + args.mix.hold + args.mix.ring + args.mix.answer + args.patience;
     let mut awaits = args.awaits;
+    let mut hanging_up = 0..0;
     while world.clock.now() < deadline && !tally.is_settled(placed, awaits) {
         let now = world.clock.now();
         for command in progress.take_commands() {
             match command {
-                Command::HangUp => {
-                    for endpoint in &mut *endpoints {
-                        endpoint.agent().hang_up_callers(now);
-                    }
-                }
+                Command::HangUp => hanging_up = 0..u32::try_from(placed).unwrap_or(u32::MAX),
                 Command::FinishRinging => {
                     for endpoint in &mut *endpoints {
                         endpoint.agent().finish_ringing(now);
@@ -228,6 +225,11 @@ async fn schedule(
                     // The sender of the command may have stopped waiting.
                     let _ = reply.send(tally.packets_received());
                 }
+            }
+        }
+        if let Some(endpoint) = endpoints.first_mut() {
+            for number in hanging_up.by_ref().take(HANGUPS_PER_STEP) {
+                endpoint.agent().hang_up_caller(now, number);
             }
         }
         step(world, endpoints, &mut tally).await?;
@@ -265,5 +267,7 @@ fn run_name(clock: &SystemClock) -> u32 {
 
 /// Calls that are placed before messages are read again.
 const BURST: usize = 32;
+/// 200 a second, so that thousands of BYEs do not overflow a socket.
+const HANGUPS_PER_STEP: usize = 4;
 /// The port in SDP when no media is sent.
 const UNUSED_PORT: u16 = 6000;

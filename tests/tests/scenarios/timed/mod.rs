@@ -10,3 +10,9 @@ mod t20_keep_floating;
 mod t50_flood;
 // Asserts the share of the time for which a limit is fully used.
 mod t60_exact;
+// Asserts that no call is shed, with the default thresholds.
+mod t60_soak;
+// Asserts that no call is shed, with the default thresholds.
+mod t60_held;
+// Asserts that no call is shed, with the default thresholds.
+mod t60_full_disk;

@@ -1,6 +1,8 @@
 //! Thousands of calls are up when the node that leads, and holds a third of them, dies: none is lost, every slot stays
 //! taken, and in the end every slot is free.
 
+use std::time::Duration;
+
 use tests::crowd::Crowd;
 use tests::trio::{Setup, Trio, items};
 use tests::{length, wait};
@@ -11,7 +13,7 @@ const HOMES: u8 = 4;
 fn t60_the_leader_dies_with_thousands_of_calls_up() {
     let each = length(250, 2_500);
     let crowd = Crowd { homes: HOMES, each, rate: 75.0 };
-    let setup = Setup { homes: HOMES, ..Setup::default() };
+    let setup = Setup { homes: HOMES, detect: Duration::from_secs(1), ..Setup::default() };
     let mut trio = Trio::start(&setup, |trio| crowd.resources(trio));
     let calls = crowd.call(&trio);
     let leader = trio.await_leader();

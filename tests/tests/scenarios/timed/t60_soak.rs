@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use tests::node::Node;
 use tests::orders::{Load, office};
@@ -44,7 +45,11 @@ impl Taken {
 #[test]
 fn t60_after_a_long_load_everything_is_where_it_was() {
     // The memory for traces is full before the load begins.
-    let setup = Setup { more: "\n[trace]\nbytes = 1000000\n".to_owned(), ..Setup::default() };
+    let setup = Setup {
+        more: "\n[trace]\nbytes = 1000000\n".to_owned(),
+        detect: Duration::from_secs(1),
+        ..Setup::default()
+    };
     let trio = Trio::start(&setup, office);
     let (rate, seconds) = length((200, 120), (100, 1_800));
     let load = |seconds: u32| {

@@ -1,5 +1,7 @@
 //! The disk of one voter is full, under load.
 
+use std::time::Duration;
+
 use tests::orders::{Load, office};
 use tests::trio::{Setup, Trio};
 use tests::{http, small_disk, wait};
@@ -7,7 +9,8 @@ use tests::{http, small_disk, wait};
 /// A follower's disk takes no more: the others carry on, and it catches up when there is room.
 #[test]
 fn t60_a_voter_whose_disk_is_full_harms_nobody() {
-    let setup = Setup { launcher: small_disk::launcher("400m"), ..Setup::default() };
+    let setup =
+        Setup { launcher: small_disk::launcher("400m"), detect: Duration::from_secs(2), ..Setup::default() };
     let cluster = Trio::start(&setup, office);
     let leader = cluster.await_leader();
     let full = (1..=3).find(|id| *id != leader).expect("one follows");
