@@ -45,6 +45,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: no new calls, for lack of {{ $labels.of }}"
+      - alert: BanyanOverloaded
+        expr: rate(banyan_invites_shed_total{reason=~"busy|late|backlog|calls|setup"}[2m]) > 0
+        for: 3m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} rejects new calls ({{ $labels.reason }}): add a node, or see [overload] in its node file"
       - alert: BanyanRunsLow
         expr: banyan_supply_level >= 1
         for: 1m

@@ -245,3 +245,17 @@ tests:
           - exp_labels: { severity: ticket, tenant: cafe }
             exp_annotations:
               summary: "the balance of cafe is low: `banyan get balance cafe`"
+
+  # Neither a short burst nor a drain is an overload.
+  - interval: 30s
+    input_series:
+      - { series: 'banyan_invites_shed_total{reason="late",instance="a"}', values: '0+5x10' }
+      - { series: 'banyan_invites_shed_total{reason="busy",instance="a"}', values: '0 9x9' }
+      - { series: 'banyan_invites_shed_total{reason="stopping",instance="b"}', values: '0+5x10' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: BanyanOverloaded
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, reason: late }
+            exp_annotations:
+              summary: "a rejects new calls (late): add a node, or see [overload] in its node file"
