@@ -68,7 +68,9 @@ impl Rule {
                 format!("its requests are not accepted ({why}); `banyan explain` says what is wrong with one")
             }
             Rule::Method => "its trunk does not serve this method; see `access.methods`".to_owned(),
-            Rule::Shed => format!("this node took no new calls ({why}); see /readyz and the load"),
+            Rule::Shed => {
+                format!("this node took no new calls ({why}); see /readyz, the load and [overload]")
+            }
         }
     }
 }
