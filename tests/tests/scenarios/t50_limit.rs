@@ -32,7 +32,14 @@ fn t50_a_limit_of_thirty_is_never_thirty_one_and_leaks_nothing() {
 
     let progress = Arc::new(Progress::default());
     let watched = Arc::clone(&progress);
-    let arguments = LoadArgs { calls: 1_000_000, rate: RATE, mix: drifting(), ..to_carrier(&node) };
+    // A slow node gets fewer calls, so that no backlog grows until their timers fire.
+    let arguments = LoadArgs {
+        calls: 1_000_000,
+        concurrent_max: Some(2 * LIMIT as u64),
+        rate: RATE,
+        mix: drifting(),
+        ..to_carrier(&node)
+    };
     let load = thread::spawn(move || run_with(&arguments, &watched));
     let mut up_max = 0;
     // How often a slot is free depends on the machine's speed, so the load goes on until each was used many times.

@@ -199,6 +199,7 @@ fn load(trio: &Trio, home: u8) -> Load {
         callee_listen: Some(trio.peer(CALLEES + home)),
         to: format!("{PREFIX}{home}555"),
         calls: 1_000_000,
+        concurrent_max: Some(100),
         rate: length(10.0, 20.0),
         mix: Mix { answer: Duration::from_millis(50), hold: Duration::from_millis(200), ..Mix::default() },
         ..LoadArgs::new(trio.home(home), trio.peer(CALLERS + home))

@@ -20,6 +20,8 @@ pub struct LoadArgs {
     pub rate: f64,
     /// The number of calls to place.
     pub calls: u64,
+    /// The most calls in progress: the schedule waits at this limit. `None` keeps the rate whatever the node does.
+    pub concurrent_max: Option<u64>,
     /// The number of incoming calls, from any source, to await before the run ends. `calls: 0` only answers.
     pub awaits: u64,
     /// The number that is called.
@@ -55,6 +57,7 @@ impl LoadArgs {
             callee_listen: None,
             rate: 10.0,
             calls: 100,
+            concurrent_max: None,
             awaits: 0,
             to: "+31201234567".into(),
             from: "+31209876543".into(),

@@ -190,14 +190,21 @@ async fn schedule(
     };
     let start = world.clock.now() + Duration::from_millis(10);
     let due = |call: u64| start + Duration::from_secs_f64(precise(call) / args.rate);
+    let is_full = |placed: u64| {
+        args.concurrent_max.is_some_and(|max| placed >= progress.ended.load(Ordering::Relaxed) + max)
+    };
     let mut placed = 0;
     while placed < args.calls && !progress.stop.load(Ordering::Relaxed) {
+        if is_full(placed) {
+            step(world, endpoints, &mut tally).await?;
+            continue;
+        }
         let scheduled = due(placed);
         drive(world, endpoints, scheduled, &mut |now, output| tally.take(now, output)).await?;
         // Overdue calls go out together, but messages are read in between, so that a burst starves no call.
         let now = world.clock.now();
         for _ in 0..BURST {
-            if placed >= args.calls || due(placed) > now {
+            if placed >= args.calls || due(placed) > now || is_full(placed) {
                 break;
             }
             if let Some(endpoint) = endpoints.first_mut() {
@@ -207,6 +214,25 @@ async fn schedule(
         }
         progress.placed.store(placed, Ordering::Relaxed);
     }
+    await_end(args, world, endpoints, &mut tally, progress).await?;
+    let now = world.clock.now();
+    for endpoint in &mut *endpoints {
+        endpoint.agent().abandon(now);
+    }
+    // One more step, to handle retransmissions and late RTP of the last calls.
+    step(world, endpoints, &mut tally).await?;
+    Ok(tally.finish(placed, elapsed(world, start)))
+}
+
+/// Executes commands until the placed and the awaited calls are over, or overdue.
+async fn await_end(
+    args: &LoadArgs,
+    world: &World,
+    endpoints: &mut [Endpoint],
+    tally: &mut Tally,
+    progress: &Progress,
+) -> Result<(), LoadError> {
+    let placed = progress.placed.load(Ordering::Relaxed);
     let deadline = world.clock.now() + args.mix.hold + args.mix.ring + args.mix.answer + args.patience;
     let mut awaits = args.awaits;
     let mut hanging_up = 0..0;
@@ -232,15 +258,9 @@ async fn schedule(
                 endpoint.agent().hang_up_caller(now, number);
             }
         }
-        step(world, endpoints, &mut tally).await?;
+        step(world, endpoints, tally).await?;
     }
-    let now = world.clock.now();
-    for endpoint in &mut *endpoints {
-        endpoint.agent().abandon(now);
-    }
-    // One more step, to handle retransmissions and late RTP of the last calls.
-    step(world, endpoints, &mut tally).await?;
-    Ok(tally.finish(placed, elapsed(world, start)))
+    Ok(())
 }
 
 async fn step(world: &World, endpoints: &mut [Endpoint], tally: &mut Tally) -> Result<(), LoadError> {

@@ -160,7 +160,9 @@ fn assert_exactly_free(trio: &Trio) {
     calls.await_final_responses(LIMIT as u64 + 1);
     let report = calls.hang_up();
     assert_eq!((report.answered, report.failed.get("503")), (LIMIT as u64, Some(&1)), "{report:?}");
-    trio.settle(0);
+    wait::until("all slots are free", || {
+        trio.running().all(|node| node.metric("banyan_cluster_slots") == Some(0.0))
+    });
 }
 
 /// The part of a call in which it talked: by then it was admitted, and its slot is freed after it.
