@@ -65,11 +65,11 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
         .needs(BUILD)
         .stage("architecture", || Lane::Unit.select(ARCHITECTURE).run())
         .needs(BUILD)
-        // Some unit tests use SIPp or kcat.
-        .stage("unit", || Lane::Unit.select(&format!("not {ARCHITECTURE}")).run())
-        .needs(BUILD_AND_PACKAGES)
         // One ladder runs under Valgrind.
         .idle("simulation", move || simulation(length))
+        .needs(BUILD_AND_PACKAGES)
+        // Some unit tests use SIPp or kcat.
+        .stage("unit", || Lane::Unit.select(&format!("not {ARCHITECTURE}")).run())
         .needs(BUILD_AND_PACKAGES)
         .idle(
             "docs-examples",
