@@ -72,6 +72,7 @@ impl Certificates {
         let (stop, stopped) = oneshot::channel::<()>();
         let hurries: Arc<AtomicBool> = Arc::default();
         let mut keeper = Keeper {
+            started: options.clock.now(),
             node,
             options,
             hurries: hurries.clone(),
@@ -118,6 +119,7 @@ impl Drop for Certificates {
 }
 
 struct Keeper {
+    started: Instant,
     node: NodeHandle,
     options: Options,
     hurries: Arc<AtomicBool>,
@@ -205,6 +207,9 @@ impl Keeper {
             return;
         }
         if cluster.status().leads && shared.is_due(now, &self.options.wanted) {
+            if self.awaits_members() {
+                return;
+            }
             shared.begin(now, &self.options.wanted);
             if let Some(notes) = self.share(notes, &shared).await {
                 self.order(notes, shared).await;
@@ -213,6 +218,23 @@ impl Keeper {
         {
             self.inquire(notes, shared).await;
         }
+    }
+
+    /// Whether another node may still be starting. The CA can send its HTTP challenge to any node, and after a failed
+    /// order the next one is minutes away.
+    fn awaits_members(&self) -> bool {
+        if !matches!(self.options.proof, Proof::Http(_))
+            || self.options.clock.now().since(self.started) >= MEMBERS_WAIT_MAX
+        {
+            return false;
+        }
+        let reports = self.node.reports();
+        let cluster = self.node.cluster();
+        cluster
+            .status()
+            .members
+            .iter()
+            .any(|member| member.node != cluster.node() && !reports.contains_key(&member.node))
     }
 
     /// Asks the CA when to renew, and shares a changed time.
@@ -319,6 +341,8 @@ const KEY: &str = "key";
 
 const SEALED: &str = "its key was encrypted under another cluster's secret";
 const LOOK: Duration = Duration::from_secs(1);
+/// How long after its own start a leader delays an order for nodes that have not reported yet.
+const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The time after a failed request for renewal information.
 const INQUIRY_PAUSE: Duration = Duration::from_secs(3_600);

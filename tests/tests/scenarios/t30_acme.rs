@@ -82,6 +82,32 @@ fn t30_one_node_orders_a_certificate_and_all_use_it_and_its_successor() {
     trio.assert_no_panic();
 }
 
+/// The name leads to the node that starts last. After a failed order the next would come in five minutes.
+#[test]
+fn t30_the_first_order_waits_for_a_node_that_is_still_starting() {
+    let stage = Stage::new(Duration::from_secs(3_600));
+    let mut trio = Trio::start(&Setup::default(), office);
+    let _names = NameServer::start(stage.names, ZONE, &format!("sip A {}\n", trio.node(3).sip().ip()));
+    for id in 1..=3 {
+        trio.node_mut(id).kill();
+        let node = trio.node(id);
+        let acme = stage.section(&node.sip().ip().to_string(), &["sip.banyan.test"]);
+        node.write_node_file(&(trio.node_file(node, true) + &acme));
+    }
+    trio.node_mut(1).spawn();
+    trio.node_mut(2).start();
+    // Longer than an order takes.
+    wait::pass(Duration::from_secs(8));
+    trio.node_mut(3).start();
+
+    let certificate = || trio.node(3).get("certificates", &[]).pop().unwrap_or_default();
+    let ordered = wait::for_some(|| {
+        Some(certificate()).filter(|row| row["state"] == "valid" || row["last_error"].is_string())
+    });
+    let ordered = ordered.expect("an order ends");
+    assert_eq!(ordered["state"], "valid", "{ordered}");
+}
+
 /// A name that does not resolve: the reason is reported, calls are still accepted, and once DNS is fixed, SIGHUP
 /// retries without the back-off.
 #[test]
