@@ -5,7 +5,7 @@ use trunk::{ApplyError, Kind, Resource};
 
 /// The newest version that this program knows. A change of what a command does, or of what is stored, is gated by it; it is
 /// raised first if a release has it already.
-pub const APPLY_VERSION: u32 = THIRD;
+pub const APPLY_VERSION: u32 = FOURTH;
 
 /// Of the release 3a6f740.
 pub(super) const FIRST: u32 = 3;
@@ -13,7 +13,10 @@ pub(super) const FIRST: u32 = 3;
 /// Of the release 80f8b23.
 pub(super) const SECOND: u32 = 13;
 
+/// Of the release 36e41f07.
 const THIRD: u32 = 14;
+
+const FOURTH: u32 = 15;
 
 /// The `apply_version` of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
