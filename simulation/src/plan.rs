@@ -407,7 +407,15 @@ impl Plan {
         let all = all.chain(paid).chain(menu).chain(forwarded).chain(transfers::resources(self));
         // Convert passwords to the form in which a node stores them.
         let seal = auth::Seal::new(&SECRET);
-        all.map(|it| it.with_passwords_kept(DOMAIN, &seal)).collect()
+        let mut all: Vec<Resource> =
+            all.map(|resource| resource.with_passwords_kept(DOMAIN, &seal)).collect();
+        if self.old {
+            // The older program can store only the older values of newer settings.
+            for resource in all.iter_mut().filter(|resource| matches!(resource, Resource::Gateway(_))) {
+                resource.keep("takes_extensions", None, OLD_PROGRAM);
+            }
+        }
+        all
     }
 
     /// The callers' credentials, if their address is not enough.

@@ -13,6 +13,7 @@ use super::quality::Counter;
 use super::shards::{Escrow, Ledger};
 use super::stage::Staging;
 use super::step::Step;
+use super::third_release;
 use super::windows::AllWindows;
 use super::{Delta, State};
 use crate::access::Edit;
@@ -57,7 +58,9 @@ impl State {
                 }
                 Outcome::Call(step.run(*epoch, command))
             }
-            Command::PutResources(set) => Outcome::Put(self.put(set, deltas)),
+            Command::PutResources(set) => {
+                Outcome::Put(self.put(&third_release::read(self, batch, set), deltas))
+            }
             Command::DeleteResource { kind, name } => Outcome::Deleted(self.delete(*kind, name, deltas)),
             Command::CdrsDurable(up_to) => {
                 self.roster.raise_cdrs_durable(batch.node, self.cdrs.made().min(*up_to));
@@ -74,7 +77,13 @@ impl State {
             Command::Drain { node, until } => outcome(self.drain(*node, *until, deltas)),
             Command::Resume(node) => outcome(self.resume(*node, deltas)),
             Command::Remove(node) => outcome(self.remove(*node, deltas)),
-            Command::RaiseVersion(to) => outcome(self.raise_version(*to)),
+            Command::RaiseVersion(to) => {
+                let raised = self.raise_version(*to);
+                if raised.is_ok() {
+                    third_release::adopt(self, deltas);
+                }
+                outcome(raised)
+            }
             Command::Register(register) => Outcome::Registered(self.register(batch.node, register)),
             Command::RegistrationUpdate(enrol) => outcome(self.enrol(batch.node, enrol)),
             Command::Restore(backup) => outcome(self.restore(backup, deltas)),
@@ -85,7 +94,7 @@ impl State {
             }
             Command::Balance(order) => outcome(self.order_balance(order)),
             Command::Access(order) => outcome(self.access.order(order, &self.resources)),
-            Command::Edit(edit) => self.edit(edit, deltas),
+            Command::Edit(edit) => self.edit(batch, edit, deltas),
             Command::Certificate(note) => outcome(self.certificate.note(note)),
             Command::NodePlacement(seat) => outcome(self.seat(batch.node, seat.clone())),
             Command::Shard(command) => {
@@ -187,13 +196,13 @@ impl State {
     }
 
     /// Applies a conditional change, unless the resources have changed since its proposer read them.
-    fn edit(&mut self, edit: &Edit, deltas: &mut Vec<Delta>) -> Outcome {
+    fn edit(&mut self, batch: &Batch, edit: &Edit, deltas: &mut Vec<Delta>) -> Outcome {
         let (Edit::Put(seen, _) | Edit::Delete(seen, ..) | Edit::DeleteNumbers(seen, _)) = edit;
         if *seen != self.resources.version {
             return Outcome::Refused(Refused::Stale);
         }
         match edit {
-            Edit::Put(_, set) => Outcome::Put(self.put(set, deltas)),
+            Edit::Put(_, set) => Outcome::Put(self.put(&third_release::read(self, batch, set), deltas)),
             Edit::Delete(_, kind, name) => Outcome::Deleted(self.delete(*kind, name, deltas)),
             Edit::DeleteNumbers(_, numbers) => Outcome::Deleted(self.delete_numbers(numbers, deltas)),
         }

@@ -34,6 +34,7 @@ mod snapshot;
 mod spending;
 mod stage;
 mod step;
+mod third_release;
 mod users;
 mod version;
 mod windows;
@@ -66,6 +67,7 @@ pub use snapshot::SnapshotError;
 pub(crate) use stage::Item;
 pub use stage::{Activation, StageOrder};
 pub use users::Users;
+pub(crate) use version::SECOND;
 pub use version::{APPLY_VERSION, Version};
 pub(crate) use windows::Windows;
 

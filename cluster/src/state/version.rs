@@ -11,10 +11,10 @@ pub const APPLY_VERSION: u32 = FOURTH;
 pub(super) const FIRST: u32 = 3;
 
 /// Of the release 80f8b23.
-pub(super) const SECOND: u32 = 13;
+pub(crate) const SECOND: u32 = 13;
 
 /// Of the release 36e41f07.
-const THIRD: u32 = 14;
+pub(super) const THIRD: u32 = 14;
 
 const FOURTH: u32 = 15;
 

@@ -29,8 +29,13 @@ pub(crate) trait Frozen: Sized {
     fn into_live(self) -> Self::Live;
 }
 
+/// A table of settings as the second release has it.
+fn older<T: trunk::declare::Declared>() -> T {
+    T::of_version(crate::state::SECOND)
+}
+
 /// Declares a positional struct. `a | b: T` is one stored value for two live fields. Live fields that came later are listed
-/// behind `+`; with `..` they get their declared defaults.
+/// behind `+`; with `..` they get the values that their declarations give to older data.
 macro_rules! frozen {
     ($name:ident = $live:path { $($first:ident $(| $more:ident)*: $type:ty),+ } $(+ $($new:ident),+)? $(..$rest:ident)?) => {
         #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
@@ -48,7 +53,7 @@ macro_rules! frozen {
             fn into_live(self) -> $live {
                 type Live = $live;
                 $(let ($first $(, $more)*) = self.$first.into_live();)+
-                Live { $($first, $($more,)*)+ $($($new: None,)+)? $(..Live::$rest())? }
+                Live { $($first, $($more,)*)+ $($($new: None,)+)? $(..$crate::v2::$rest())? }
             }
         }
     };

@@ -37,16 +37,16 @@ frozen_enum! { Any = trunk::Resource {
     Route(it: Route)
 } }
 
-frozen! { Region = trunk::Region { name: Name, signalling: Vec<IpAddr>, media: Vec<IpAddr> } ..default }
+frozen! { Region = trunk::Region { name: Name, signalling: Vec<IpAddr>, media: Vec<IpAddr> } ..older }
 
-frozen! { Tenant = trunk::Tenant { name: Name, account_sid: Option<String>, domain | credit: Domain } ..default }
+frozen! { Tenant = trunk::Tenant { name: Name, account_sid: Option<String>, domain | credit: Domain } ..older }
 
 frozen! { Account = trunk::Account { username: String, password: Secret } + auth_username }
 
 frozen! { Gateway = trunk::Gateway {
     name: Name, targets: Vec<SipTarget>, prefixes: Vec<String>, priority: u32, weight: u32, register | tenant | tariff: Terms,
     accounts: Vec<Account>, settings: Settings
-} ..default }
+} ..older }
 
 /// A trunk whose newer settings are those of its profile.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ impl Frozen for Trunk {
 frozen! { TrunkFields = trunk::Trunk {
     name: Name, tenant: Option<Name>, profile: Name, region: Option<Name>, tariff: Option<Name>, caller_ids: Vec<String>,
     default_caller_id: Option<String>, quirks: Vec<String>, accounts: Vec<Account>, settings: Settings
-} ..default }
+} ..older }
 
 /// The trunk of a number. This form has no unassigned numbers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -87,13 +87,13 @@ impl Frozen for Owner {
 
 frozen! { Number = trunk::Number {
     e164: Name, trunk: Owner, delivery: Vec<TargetSpec>, cnam: Option<String>, cnam_lookup: bool
-} ..default }
+} ..older }
 
-frozen! { Flow = trunk::Flow { name: Name, fallout: Option<String>, fallout_via: FalloutVia, steps: Vec<FlowValue> } ..default }
+frozen! { Flow = trunk::Flow { name: Name, fallout: Option<String>, fallout_via: FalloutVia, steps: Vec<FlowValue> } ..older }
 
-frozen! { Tariff = trunk::Tariff { name: Name, currency: String, increments: [u32; 2], rates: Rates } ..default }
+frozen! { Tariff = trunk::Tariff { name: Name, currency: String, increments: [u32; 2], rates: Rates } ..older }
 
-frozen! { Rate = trunk::Rate { prefix | incoming: Prefix, per_minute: Millionths, setup: Millionths } ..default }
+frozen! { Rate = trunk::Rate { prefix | incoming: Prefix, per_minute: Millionths, setup: Millionths } ..older }
 
 /// A price with six decimals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -111,17 +111,17 @@ impl Frozen for Millionths {
     }
 }
 
-frozen! { Emergency = trunk::Emergency { numbers: Vec<String>, gateways: Vec<Name> } ..default }
+frozen! { Emergency = trunk::Emergency { numbers: Vec<String>, gateways: Vec<Name> } ..older }
 
-frozen! { Cnam = trunk::Cnam { url: String, timeout: Duration } ..default }
+frozen! { Cnam = trunk::Cnam { url: String, timeout: Duration } ..older }
 
-frozen! { Stir = trunk::Stir { key: String, certificate_url: String } ..default }
+frozen! { Stir = trunk::Stir { key: String, certificate_url: String } ..older }
 
 frozen! { Sink = trunk::Sink { name: Name, start: Start, to: Destination } + tls_files, alerts }
 
 frozen! { Route = trunk::Route {
     name: Name, tenant: Option<Name>, prefixes: Vec<String>, gateways: Vec<Name>, order: RouteOrder
-} ..default }
+} ..older }
 
 /// A tenant's `domain`, with `credit` if it has one.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -22,52 +22,52 @@ unchanged! {
 frozen! { Settings = live::Settings {
     access: Access, identity: Identity, headers | trace: Headers, limits: Limits, destinations: Destinations, media: Media,
     timers: Timers, probe: Probe, delivery: Delivery, redirect: Redirect, answers: Answers
-} ..default }
+} ..older }
 
 frozen! { Access = live::Access {
     networks: Vec<IpNet>, hosts: Vec<String>, ports: Vec<u16>, transports: Vec<Transport>, ipv6: bool, auth: Vec<AuthMethod>,
     digest | qop: Digests, tech_prefix: Option<String>, on_bad_prefix: OnBadPrefix, account_header: Option<String>,
     from_domain: Option<String>, register: bool, methods: Vec<String>, unsupported_method: UnsupportedMethod,
     extensions: Vec<String>, strict_headers: bool, expires_min: u32, expires_max: u32
-} ..default }
+} ..older }
 
 frozen! { Identity = live::Identity {
     accept: Vec<IdentityHeader>, require: Vec<IdentityHeader>, send: Vec<IdentityHeader>, on_foreign: OnForeign,
     number_format | dial_prefixes | sent_prefixes: Numbers, display_name: DisplayName, cnam_lookup: bool, charge_info: bool,
     stir: StirPolicy
-} ..default }
+} ..older }
 
 frozen! { Limits = live::Limits {
     concurrent: Option<u32>, per_minute: Option<u32>, per_hour: Option<u32>, per_day: Option<u32>, per_week: Option<u32>,
     hairpin: u8, expected_peak: Option<u32>
-} ..default }
+} ..older }
 
 frozen! { Destinations = live::Destinations {
     allow_countries: Vec<String>, allow_prefixes: Vec<String>, deny_prefixes: Vec<String>, pstn: bool, fallout: Vec<String>
-} ..default }
+} ..older }
 
 frozen! { Media = live::Media {
     mode: MediaMode, codecs: Vec<String>, dtmf: Dtmf, dtmf_relaxed: bool, srtp: Srtp, t38: bool, ports: Option<PortRange>,
     nat: Nat, silence: Duration, reinvite: Reinvite
-} ..default }
+} ..older }
 
 frozen! { Timers = live::Timers {
     session | refresh: Session, session_expires: u32, min_se: u32, ring: Duration, no_response: Duration
-} ..default }
+} ..older }
 
-frozen! { Probe = live::Probe { interval: Duration, down_after: u32, up_after: u32 } ..default }
+frozen! { Probe = live::Probe { interval: Duration, down_after: u32, up_after: u32 } ..older }
 
 frozen! { Delivery = live::Delivery {
     targets: Vec<TargetSpec>, failover: Vec<TargetSpec>, failover_on: Vec<StatusPattern>, stop_on: Vec<StatusPattern>,
     after_progress: AfterProgress, tries: u8, caller_id: HandBack, unmatched: u16, max_duration: Duration
-} ..default }
+} ..older }
 
 frozen! { Redirect = live::Redirect {
     follow: bool, trusted: Vec<HostPattern>, untrusted: Untrusted, reauthorize_as: Option<Name>, deny: Vec<HostPattern>,
     max_hops: u8, embedded_headers: EmbeddedHeaders, after_progress: AfterProgress
-} ..default }
+} ..older }
 
-frozen! { Answers = live::Answers { concurrent: Option<u16>, retry_after: bool } ..default }
+frozen! { Answers = live::Answers { concurrent: Option<u16>, retry_after: bool } ..older }
 
 /// `access.digest`, followed by `Qop` if `access.qop` is `required`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

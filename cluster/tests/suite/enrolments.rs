@@ -16,7 +16,7 @@ fn carrier(register: bool) -> Gateway {
         password: Secret::given("x"),
         auth_username: None,
     };
-    let mut gateway = Gateway::new(name("carrier"));
+    let mut gateway = crate::support::positional_gateway("carrier");
     gateway.targets = vec![trunk::SipTarget::parse("sip:192.0.2.1").unwrap()];
     gateway.register = register;
     gateway.accounts = vec![account("one"), account("two")];

@@ -418,7 +418,7 @@ fn what_nodes_share_of_their_certificate() {
 #[test]
 fn a_gateway_is_stored_as_it_was_before_it_could_be_a_tenants() {
     let has = |register, [tenant, tariff]: [Option<&str>; 2], expected: &[u8]| {
-        let mut gateway = trunk::Gateway::new(name("g"));
+        let mut gateway = crate::support::positional_gateway("g");
         (gateway.register, gateway.tenant, gateway.tariff) = (register, tenant.map(name), tariff.map(name));
         let stored = bytes(Command::PutResources(vec![Resource::Gateway(Box::new(gateway))]));
         // Called g, no targets, no prefixes, priority 10, weight 100; then whether it registers, and no account.
@@ -435,6 +435,7 @@ fn a_gateway_is_stored_as_it_was_before_it_could_be_a_tenants() {
 #[test]
 fn routes() {
     let mut route = trunk::Route::new(name("r"));
+    route.takes_extensions = true;
     route.prefixes = vec!["+31".to_owned()];
     (route.gateways, route.order) = (vec![name("g")], trunk::RouteOrder::Price);
     // One resource of kind 11, called r, everybody's; one prefix, one gateway, the second order.

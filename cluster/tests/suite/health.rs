@@ -6,7 +6,7 @@ use cluster::{
 };
 use machine::{ClusterTime, WallTime};
 use record::{Epoch, HomeId, NodeId};
-use trunk::{Account, Gateway, Host, Resource, Secret, SipTarget, Transport, Trunk};
+use trunk::{Account, Host, Resource, Secret, SipTarget, Transport, Trunk};
 
 use crate::homes::Crew;
 use crate::support::{flow, name};
@@ -24,7 +24,7 @@ fn target(last: u8) -> SipTarget {
 }
 
 fn put(crew: &mut Crew, targets: u8, register: bool) {
-    let mut gateway = Gateway::new(name("carrier"));
+    let mut gateway = crate::support::positional_gateway("carrier");
     gateway.targets = (1..=targets).map(target).collect();
     gateway.register = register;
     gateway.accounts =

@@ -21,6 +21,7 @@ mod lost_disks;
 mod membership;
 mod net;
 mod numbered;
+mod older_values;
 mod quic;
 mod rating;
 mod registrations;

@@ -208,8 +208,13 @@ pub fn trunk(text: &str, change: impl FnOnce(&mut Trunk)) -> Resource {
     Resource::Trunk(Box::new(trunk))
 }
 
+/// A gateway that every format version can store.
+pub fn positional_gateway(text: &str) -> Gateway {
+    Gateway { takes_extensions: true, ..Gateway::new(name(text)) }
+}
+
 pub fn gateway(text: &str, concurrent: Option<u32>) -> Resource {
-    let mut gateway = Gateway::new(name(text));
+    let mut gateway = positional_gateway(text);
     gateway.settings.limits.concurrent = concurrent;
     Resource::Gateway(Box::new(gateway))
 }

@@ -189,11 +189,15 @@ pub(crate) async fn put(
 ) -> Result<Response, Problem> {
     let kind = parse(&kind)?;
     let _turn = large::turn(body.len()).await;
-    let set = read(notation(&headers), Some(kind), body).await?;
+    let mut set = read(notation(&headers), Some(kind), body).await?;
     match set.resources.as_slice() {
         [one] if one.kind() == kind && (kind.is_single() || one.name() == name) => {}
         _ => return Err(Problem::bad(format!("the body must be the {kind} {name} and nothing else"))),
     }
+    // The tag covers the kept keys too.
+    node.cluster().read(|state| {
+        set.keep_omitted(|kind, name| state.resources().get(kind, name), state.apply_version())
+    });
     let (condition, tag) = (Condition::read(&headers), set.resources.first().map(etag::of));
     let mut done = put_all(&node, &caller, set, apply.dry_run, &condition).await?.into_response();
     if let Some(tag) = tag.filter(|_| !apply.dry_run) {
@@ -282,7 +286,9 @@ pub(crate) async fn put_all(
     set.resources = node.with_passwords_kept(set.resources);
     node.cluster().version_agreed().await;
     for _ in 0..TRIES {
-        let resources = node.cluster().read(|state| state.resources().clone());
+        let (resources, version) =
+            node.cluster().read(|state| (state.resources().clone(), state.apply_version()));
+        let keeps_stored = set.keep_omitted(|kind, name| resources.get(kind, name), version);
         let before = judge(caller, &set, &resources, condition)?;
         // A tenant changes neither sources nor owners, and does not learn those of others.
         let conflicts = match caller.tenant {
@@ -294,7 +300,8 @@ pub(crate) async fn put_all(
             node.cluster().rehearse(stored)
         } else {
             // If the previous state matters, a concurrent change forces the checks to run again.
-            let seen = (condition.is_any() || caller.tenant.is_some()).then_some(resources.version);
+            let seen =
+                (condition.is_any() || caller.tenant.is_some() || keeps_stored).then_some(resources.version);
             match large::decided(node, node.cluster().put_at(seen, stored)).await?.ok_or_else(fenced)? {
                 Ok(outcome) => outcome,
                 Err(Refused::Stale) => continue,

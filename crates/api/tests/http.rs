@@ -6,6 +6,8 @@ mod access;
 mod lists;
 #[path = "http/numbers.rs"]
 mod numbers;
+#[path = "http/omitted.rs"]
+mod omitted;
 #[path = "http/pages.rs"]
 mod pages;
 #[path = "http/people.rs"]

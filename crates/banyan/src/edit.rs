@@ -40,7 +40,7 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
         print("unchanged");
         return Ok(());
     }
-    let sent = send(client, &path, file.path(), &text, tag.as_deref());
+    let sent = send(client, &path, file.path(), there, &text, tag.as_deref());
     if sent.is_err()
         && let Ok((_, kept)) = file.keep()
     {
@@ -51,7 +51,7 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
     Ok(())
 }
 
-fn send(client: &Client, path: &str, file: &Path, text: &[u8], tag: Option<&str>) -> Result {
+fn send(client: &Client, path: &str, file: &Path, original: &str, text: &[u8], tag: Option<&str>) -> Result {
     let name = file.display().to_string();
     let text = config::text(text).map_err(|error| Failure::Usage(format!("{name}:{error}")))?;
     let env = |name: &str| std::env::var(name).ok();
@@ -61,12 +61,16 @@ fn send(client: &Client, path: &str, file: &Path, text: &[u8], tag: Option<&str>
     };
     let source = [Source { path: name, text }];
     let set = config::read_resources(&source, Notation::Toml, &Passwords::Read { env: &env, file: &read });
-    let set = set.map_err(|problems| {
+    let mut set = set.map_err(|problems| {
         problems.iter().for_each(|problem| eprintln!("{problem}"));
         Failure::Said(2)
     })?;
     set.warnings.iter().for_each(|warning| eprintln!("{warning}"));
-    client.put(path, config::resources_to_wire_json(&set.resources).to_string().as_bytes(), tag)
+    let original = [Source { path: path.to_owned(), text: original.to_owned() }];
+    if let Ok(original) = config::read_resources(&original, Notation::Toml, &Passwords::Ignore) {
+        set.mark_as_edit_of(&original);
+    }
+    client.put(path, set.to_wire_json().as_bytes(), tag)
 }
 
 /// Waits until the user has closed the editor.

@@ -72,9 +72,10 @@ impl Tariffs {
     fn of(client: &Client, files: &[PathBuf]) -> Result<Tariffs> {
         let known = client.get("/v1/tariffs?format=toml")?;
         let text = known.get("toml").and_then(Value::as_str).unwrap_or_default().to_owned();
-        let mut tariffs = tariffs(&[Source { path: "the cluster's tariffs".to_owned(), text }])?;
+        let mut tariffs =
+            tariffs(&[Source { path: "the cluster's tariffs".to_owned(), text }], &BTreeMap::new())?;
         let sources = files.iter().map(|path| read(path)).collect::<Result<Vec<_>>>()?;
-        tariffs.extend(self::tariffs(&sources)?);
+        tariffs.extend(self::tariffs(&sources, &tariffs)?);
         let trunks = client.get("/v1/trunks")?;
         let trunks = trunks.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
         let of_trunk = |trunk: &Value| {
@@ -100,11 +101,14 @@ impl Tariffs {
     }
 }
 
-fn tariffs(sources: &[Source]) -> Result<BTreeMap<String, Tariff>> {
-    let set = config::read_resources(sources, Notation::Toml, &Passwords::Ignore).map_err(|problems| {
-        problems.iter().for_each(|problem| eprintln!("{problem}"));
-        Failure::Said(2)
-    })?;
+/// The tariffs of some files. One without `rates` has those of `stored`.
+fn tariffs(sources: &[Source], stored: &BTreeMap<String, Tariff>) -> Result<BTreeMap<String, Tariff>> {
+    let mut set =
+        config::read_resources(sources, Notation::Toml, &Passwords::Ignore).map_err(|problems| {
+            problems.iter().for_each(|problem| eprintln!("{problem}"));
+            Failure::Said(2)
+        })?;
+    set.keep_omitted(|_, name| stored.get(name).cloned().map(Resource::Tariff), cluster::APPLY_VERSION);
     let tariffs = set.resources.into_iter().filter_map(|resource| match resource {
         Resource::Tariff(tariff) => Some((tariff.name.to_string(), tariff)),
         _ => None,

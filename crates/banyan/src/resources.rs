@@ -134,7 +134,7 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
         return Err(nothing_in(&sources));
     }
     set.warnings.iter().for_each(|warning| eprintln!("{warning}"));
-    let body = config::resources_to_wire_json(&set.resources);
+    let body = set.to_wire_json();
     let path = if args.dry_run { "/v1/apply?dry_run=true" } else { "/v1/apply" };
     let answer =
         client.upload(path, "application/json", body.as_bytes(), api::BODY_MAX).map_err(|failure| {

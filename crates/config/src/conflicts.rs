@@ -11,6 +11,7 @@ use crate::checks::{by_address, overlap, trunk_by_address};
 pub fn conflicts(set: &[Resource], all: &Resources) -> Vec<String> {
     let mut warnings = shared_sources(set, all);
     warnings.extend(set.iter().filter_map(|it| resumed(it, all).or_else(|| block_replaced(it, all))));
+    warnings.extend(set.iter().filter_map(|resource| rates_at_risk(resource, all)));
     let in_set: BTreeMap<&Name, Option<&Name>> = set
         .iter()
         .filter_map(|it| match it {
@@ -69,6 +70,23 @@ fn resumed(new: &Resource, all: &Resources) -> Option<String> {
             "{} `{}` is suspended, and this resumes it: `suspended = true` keeps it so",
             new.kind(),
             new.name()
+        )
+    })
+}
+
+/// A warning if a tariff loses all its rates, or keeps them in another currency.
+fn rates_at_risk(new: &Resource, all: &Resources) -> Option<String> {
+    let Resource::Tariff(new) = new else { return None };
+    let old = all.tariffs.get(&new.name).filter(|old| !old.rates.is_empty())?;
+    let name = &new.name;
+    if new.rates.is_empty() {
+        return Some(format!("tariff `{name}` loses all its rates: a file without `rates` keeps them"));
+    }
+    let is_relabelled = new.currency != old.currency && new.rates == old.rates;
+    is_relabelled.then(|| {
+        format!(
+            "tariff `{name}` changes from {} to {}, and its rates are not converted",
+            old.currency, new.currency
         )
     })
 }

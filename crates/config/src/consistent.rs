@@ -57,7 +57,8 @@ impl Consistent for Access {
         if self.ports.contains(&0) {
             v.complain("ports", Complaint::new("port 0 is none", "1 to 65535"));
         }
-        if self.expires_min > self.expires_max {
+        // A file may lower the maximum alone. Its export, which has every key, must be valid too.
+        if self.expires_min > self.expires_max && self.expires_min != Access::default().expires_min {
             v.complain("expires_min", Complaint::new("expires_min is above expires_max", ""));
         }
     }
@@ -84,7 +85,8 @@ impl Consistent for Media {
 
 impl Consistent for Timers {
     fn complain(&self, v: &mut impl Visit) {
-        if self.min_se > self.session_expires {
+        // As for `expires_min`.
+        if self.min_se > self.session_expires && self.min_se != Timers::default().min_se {
             v.complain("min_se", Complaint::new("min_se is above session_expires", ""));
         }
         if self.ring.is_zero() {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use trunk::declare::{
-    Any, Apart, AtGatewayTop, Declared, DialPrefixes, Key, Needed, OneOf, SentPrefixes, SomeOf, Status,
-    Steps, Table, Tables, Telephone, Text, TextKind, Walk, Walker, Within,
+    Any, Apart, AtGatewayTop, Declared, DialPrefixes, Key, Needed, OneOf, SentPrefixes, Shared, SomeOf,
+    Status, Steps, Table, Tables, Telephone, Text, TextKind, Walk, Walker, Within,
 };
 use trunk::{FlowValue, Name, SmolStr, Word};
 
@@ -92,6 +92,10 @@ impl<V: Visit, T: Declared + Consistent + Default + Walk<Self, V>, const OF_GATE
 
 impl<V, T, const OF_GATEWAY: bool> Walker<V, T, Apart> for Keys<OF_GATEWAY> {
     fn visit(_: &mut V, _: Key, _: &mut T, _: Apart) {}
+}
+
+impl<V, T, const OF_GATEWAY: bool> Walker<V, T, Shared> for Keys<OF_GATEWAY> {
+    fn visit(_: &mut V, _: Key, _: &mut T, _: Shared) {}
 }
 
 fn visited<T: Field>(v: &mut impl Visit, key: &'static str, mut value: T) -> T {

@@ -25,6 +25,7 @@ mod load;
 mod nearest;
 pub mod node;
 mod numbers;
+mod omitted;
 mod out;
 mod outbound;
 pub mod overload;
@@ -62,7 +63,6 @@ pub use nearest::hint as nearest_hint;
 pub use node::NodeFile;
 pub use print::{
     Difference, diff, resource_to_brief_json, resource_to_json, resource_to_toml, resources_to_toml,
-    resources_to_wire_json,
 };
 pub use problem::{Problem, Severity, Source};
 pub use profiles::{names as profile_names, profile, profile_to_json, profiles_to_toml};
@@ -72,6 +72,7 @@ pub use shape::resource_schema;
 pub use text::{NotText, text};
 
 use load::{Loaded, load};
+use omitted::Omitted;
 use problem::Problems;
 
 /// A commented node file, as `banyan config init` writes it.
@@ -122,12 +123,35 @@ pub struct ResourceSet {
     external: Vec<checks::Unmet>,
     /// The files, if there are such references.
     sources: Vec<Source>,
+    omitted: Omitted,
 }
 
 impl ResourceSet {
     /// A set of resources that were read one by one. The cluster checks their references.
     pub fn of(resources: Vec<Resource>) -> ResourceSet {
-        ResourceSet { resources, warnings: Vec::new(), external: Vec::new(), sources: Vec::new() }
+        ResourceSet {
+            resources,
+            warnings: Vec::new(),
+            external: Vec::new(),
+            sources: Vec::new(),
+            omitted: Omitted::default(),
+        }
+    }
+
+    /// Gives each kept key that the files omit its stored value, or that of a new resource in a cluster at this
+    /// `apply_version`. Returns whether the result is valid only while the stored resources stay the same.
+    pub fn keep_omitted(&mut self, stored: impl Fn(Kind, &str) -> Option<Resource>, version: u32) -> bool {
+        self.omitted.fill(&mut self.resources, stored, version)
+    }
+
+    /// Makes this set an edit of `original`: a key that was deleted from the text gets its default.
+    pub fn mark_as_edit_of(&mut self, original: &ResourceSet) {
+        self.omitted.intersect(&original.omitted);
+    }
+
+    /// The set as a file in JSON, with its passwords: for the way from `banyan apply` to the cluster alone.
+    pub fn to_wire_json(&self) -> String {
+        print::wire_json(&self.resources, &self.omitted)
     }
 
     /// The references that stay unresolved, given the cluster's resources for which `exists` is true.
@@ -163,6 +187,7 @@ pub fn read_resources(
     }
     let external = checks::unmet(&loaded);
     Ok(ResourceSet {
+        omitted: Omitted::of(&loaded.items),
         sources: if external.is_empty() { Vec::new() } else { sources.to_vec() },
         resources: loaded.items.into_iter().map(|item| item.resource).collect(),
         warnings: problems.finish(),

@@ -36,6 +36,18 @@ impl Out {
         Out::Table(kept.collect())
     }
 
+    /// Removes a key, which is written as `table.key`.
+    pub(crate) fn remove(&mut self, key: &str) {
+        let Out::Table(entries) = self else { return };
+        let Some((table, rest)) = key.split_once('.') else {
+            entries.retain(|(name, _)| name != key);
+            return;
+        };
+        if let Some((_, below)) = entries.iter_mut().find(|(name, _)| name == table) {
+            below.remove(rest);
+        }
+    }
+
     /// As JSON.
     pub(crate) fn to_json(&self) -> Value {
         let object = |entries: &[(String, Out)]| {
@@ -68,7 +80,8 @@ pub(crate) enum Shown {
 pub(crate) fn to_toml(header: &str, shown: Shown, entries: &[(String, Out)], text: &mut String) {
     let (open, close) = if shown == Shown::Repeated { ("[[", "]]") } else { ("[", "]") };
     let is_shown = |value: &Out| match value {
-        Out::Table(_) | Out::Tables(_) => false,
+        Out::Table(_) => false,
+        Out::Tables(tables) => tables.is_empty() && shown != Shown::WithAbsent,
         Out::Absent => shown == Shown::WithAbsent,
         _ => true,
     };

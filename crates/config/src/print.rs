@@ -3,19 +3,29 @@
 use trunk::{Kind, Resource};
 
 use crate::load::blank_of;
+use crate::omitted::{Omitted, kept_keys};
 use crate::out::{Out, Shown, inline, to_toml};
 use crate::profiles;
 use crate::rates;
 use crate::schema;
 use crate::writer::Writer;
 
-/// A resource as TOML: what differs from its profile. Passwords are printed as `password_stored = true`.
+/// A resource as TOML: what differs from its profile, and the keys that would otherwise keep their stored value. Passwords
+/// are printed as `password_stored = true`.
 pub fn resource_to_toml(resource: &Resource) -> String {
+    toml_without(resource, &[])
+}
+
+/// The same without some keys.
+pub(crate) fn toml_without(resource: &Resource, omitted: &[&str]) -> String {
     let mut text = String::new();
-    if let Out::Table(entries) = brief(resource, false) {
+    if let Out::Table(entries) = for_file(resource, omitted, false) {
         let kind = resource.kind();
         let shown = if kind.is_single() { Shown::Present } else { Shown::Repeated };
         to_toml(&kind.to_string(), shown, &entries, &mut text);
+        if text.is_empty() {
+            text = format!("[{kind}]\n");
+        }
     }
     text
 }
@@ -33,17 +43,19 @@ pub fn resource_to_json(resource: &Resource) -> serde_json::Value {
 
 /// A resource as JSON, with the keys that differ from its defaults and its profile.
 pub fn resource_to_brief_json(resource: &Resource) -> serde_json::Value {
-    brief(resource, false).to_json()
+    whole(resource, false).without(&defaults(resource)).to_json()
 }
 
-/// Resources as a file in JSON, with their passwords: for the way from `banyan apply` to the cluster alone. It has what
-/// differs from their profiles, so a node that is not upgraded yet is sent no new key that is not set.
-pub fn resources_to_wire_json<'r>(resources: impl IntoIterator<Item = &'r Resource>) -> String {
+/// Resources as a file in JSON, with their passwords. It has what differs from their profiles, so a node that is not upgraded
+/// yet is sent no new key that is not set.
+pub(crate) fn wire_json(resources: &[Resource], omitted: &Omitted) -> String {
     let mut kinds: Vec<(Kind, String)> = Vec::new();
-    for resource in resources {
+    for (position, resource) in resources.iter().enumerate() {
+        let omitted = omitted.keys(position);
         let text = match resource {
-            Resource::Tariff(_) => rates::json_parts(resource.clone()).collect(),
-            _ => brief(resource, true).to_json().to_string(),
+            Resource::Tariff(_) if omitted.is_empty() => rates::json_parts(resource.clone()).collect(),
+            Resource::Tariff(_) => without_keys(whole(resource, true), omitted).to_json().to_string(),
+            _ => for_file(resource, omitted, true).to_json().to_string(),
         };
         match kinds.iter_mut().find(|(kind, _)| *kind == resource.kind()) {
             Some((kind, all)) if kind.is_single() => *all = text,
@@ -150,13 +162,29 @@ fn whole(resource: &Resource, reveals: bool) -> Out {
     Out::Table(writer.finish())
 }
 
-/// The values that differ from the defaults of the resource's kind and profile.
-fn brief(resource: &Resource, reveals: bool) -> Out {
+/// The values that differ from their defaults, and all kept keys but the `omitted` ones.
+fn for_file(resource: &Resource, omitted: &[&str], reveals: bool) -> Out {
+    let kept: Vec<&str> = kept_keys(resource.kind()).collect();
+    let implied = without_keys(defaults(resource), &kept);
+    without_keys(whole(resource, reveals), omitted).without(&implied)
+}
+
+fn without_keys(mut tree: Out, keys: &[&str]) -> Out {
+    for key in keys {
+        tree.remove(key);
+    }
+    tree
+}
+
+/// The defaults of the resource's kind and profile.
+fn defaults(resource: &Resource) -> Out {
     let mut base = blank_of(resource.kind());
     if let (Resource::Trunk(trunk), Resource::Trunk(base)) = (resource, &mut base)
         && let Some(settings) = profiles::profile(&trunk.profile)
     {
         base.settings = settings.clone();
     }
-    whole(resource, reveals).without(&whole(&base, false))
+    let mut writer = Writer::of_defaults();
+    schema::resource(&mut base, &mut writer);
+    Out::Table(writer.finish())
 }

@@ -3,7 +3,7 @@
 use trunk::{Rate, Rates, Resource, Tariff};
 
 use crate::out::{Out, Shown, inline, to_toml};
-use crate::print::{Difference, resource_to_json, resource_to_toml};
+use crate::print::{Difference, resource_to_json, toml_without};
 use crate::schema;
 use crate::writer::Writer;
 
@@ -26,16 +26,17 @@ pub fn rate_to_json(rate: Rate) -> serde_json::Value {
     Out::Inline(entries(rate)).to_json()
 }
 
-/// The text of [`resource_to_toml`], in parts of bounded size.
+/// The text of [`resource_to_toml`](crate::resource_to_toml), in parts of bounded size.
 pub fn toml_parts(mut resource: Resource) -> impl Iterator<Item = String> + Send {
     let rates = take_rates(&mut resource);
+    let head = toml_without(&resource, if rates.is_empty() { &[] } else { &["rates"] });
     // The text must be valid input, which has no duplicates.
     let rows = rates.pages(PAGE).flatten().filter(move |rate| rates.same(rate) == Some(rate)).map(|rate| {
         let mut text = String::new();
         to_toml("tariff.rates", Shown::Repeated, &entries(rate), &mut text);
         format!("\n{text}")
     });
-    std::iter::once(resource_to_toml(&resource)).chain(rows)
+    std::iter::once(head).chain(rows)
 }
 
 /// A tariff as JSON, with the number of its rates in their place.

@@ -14,11 +14,18 @@ pub(crate) struct Writer {
     entries: Vec<(String, Out)>,
     /// Whether passwords are written out, for the way from `banyan apply` to the cluster.
     reveals: bool,
+    /// Whether the keys that a file must have are left out.
+    skips_needed: bool,
 }
 
 impl Writer {
     pub(crate) fn new(reveals: bool) -> Writer {
-        Writer { entries: Vec::new(), reveals }
+        Writer { entries: Vec::new(), reveals, skips_needed: false }
+    }
+
+    /// A writer of the keys that have a default.
+    pub(crate) fn of_defaults() -> Writer {
+        Writer { skips_needed: true, ..Writer::default() }
     }
 
     pub(crate) fn finish(self) -> Vec<(String, Out)> {
@@ -30,7 +37,7 @@ impl Writer {
     }
 
     fn within(&self, visit: impl FnOnce(&mut Writer)) -> Vec<(String, Out)> {
-        let mut below = Writer::new(self.reveals);
+        let mut below = Writer { entries: Vec::new(), ..*self };
         visit(&mut below);
         below.entries
     }
@@ -54,7 +61,9 @@ impl Visit for Writer {
     }
 
     fn needed<T: Field>(&mut self, key: &'static str, value: &mut T) {
-        self.put(key, value.write());
+        if !self.skips_needed {
+            self.put(key, value.write());
+        }
     }
 
     fn text(&mut self, key: &'static str, value: &mut Option<String>, _rule: Rule) {

@@ -7,10 +7,14 @@
 ///
 /// A setting at its default is not stored, so a number and a default never change once they are released. `since` is the
 /// first `apply_version` that can store another value; it is left out for settings of the first release.
+///
+/// If the default would change what older data means, `older VALUE` before `since` gives the value that such data has.
+/// The default then applies only to new resources, and a file that omits the key keeps the stored value.
 macro_rules! settings {
     ($(#[doc = $about:literal])+ $name:ident { $(
         $(#[doc = $meaning:literal])+
-        $number:literal $key:ident: $type:ty = $default:expr, $check:ident $(($($argument:expr),*))? $(, since $since:literal)?;
+        $number:literal $key:ident: $type:ty = $default:expr, $check:ident $(($($argument:expr),*))?
+            $(, older $older:expr)? $(, since $since:literal)?;
     )+ }) => {
         $(#[doc = $about])+
         #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,9 +29,24 @@ macro_rules! settings {
         impl $crate::declare::Declared for $name {
             const MEANING: &'static str = concat!($($about),+).trim_ascii();
 
+            fn of_version(_version: u32) -> $name {
+                $name { $($key: $crate::declare::value_in!(_version, $check, $default $(, older $older)? $(, since $since)?)),+ }
+            }
+
+            fn kept_keys() -> Vec<String> {
+                [$($crate::declare::kept_keys!($check, $key: $type $(, older $older)?)),+].concat()
+            }
+
+            fn copy_key(&mut self, key: &str, from: &$name) {
+                let (first, _rest) = key.split_once('.').unwrap_or((key, ""));
+                $(if first == stringify!($key) {
+                    $crate::declare::copy_key!($check, self.$key, _rest, from.$key);
+                })+
+            }
+
             fn key_newer_than(&self, _version: u32) -> Option<String> {
                 $(
-                    $(if _version < $since && self.$key != $name::default().$key {
+                    $(if _version < $since && self.$key != $name::of_version(_version).$key {
                         return Some(stringify!($key).to_owned());
                     })?
                     $crate::declare::key_below!($check, self.$key, $key, _version);
@@ -55,7 +74,7 @@ macro_rules! settings {
                     #[serde(index = $number, skip_serializing_if = "Option::is_none")]
                     $key: Option<&'a $type>
                 ),+ }
-                let default = $name::default();
+                let default = <$name as $crate::declare::Declared>::of_version($crate::declare::NUMBERED);
                 Stored { $($key: (self.$key != default.$key).then_some(&self.$key)),+ }.serialize(serializer)
             }
         }
@@ -67,7 +86,8 @@ macro_rules! settings {
                     #[serde(index = $number, skip_serializing_if = "Option::is_none")]
                     $key: Option<$type>
                 ),+ }
-                let (stored, default) = (Stored::deserialize(deserializer)?, $name::default());
+                let stored = Stored::deserialize(deserializer)?;
+                let default = <$name as $crate::declare::Declared>::of_version($crate::declare::NUMBERED);
                 Ok($name { $($key: stored.$key.unwrap_or(default.$key)),+ })
             }
         }
@@ -84,14 +104,69 @@ macro_rules! key_below {
     ($($other:tt)+) => {};
 }
 
-pub(crate) use {key_below, settings};
+/// The value of a setting that data of this version does not store.
+macro_rules! value_in {
+    ($version:ident, $check:ident, $default:expr, older $older:expr, since $since:literal) => {
+        if $version < $since { $older } else { $default }
+    };
+    ($version:ident, Table, $($rest:tt)+) => {
+        $crate::declare::Declared::of_version($version)
+    };
+    ($version:ident, Shared, $($rest:tt)+) => {
+        $crate::declare::Declared::of_version($version)
+    };
+    ($version:ident, $check:ident, $default:expr $(, since $since:literal)?) => {
+        $default
+    };
+}
+
+/// The keys with an `older` value that a setting is or contains.
+macro_rules! kept_keys {
+    ($check:ident, $key:ident: $type:ty, older $older:expr) => {
+        vec![stringify!($key).to_owned()]
+    };
+    (Table, $key:ident: $type:ty) => {
+        $crate::declare::kept_keys_below::<$type>(stringify!($key))
+    };
+    ($($other:tt)+) => {
+        Vec::<String>::new()
+    };
+}
+
+/// Copies a setting, or one key of a nested table.
+macro_rules! copy_key {
+    (Table, $to:expr, $below:ident, $from:expr) => {
+        $crate::declare::Declared::copy_key(&mut $to, $below, &$from)
+    };
+    ($check:ident, $to:expr, $below:ident, $from:expr) => {
+        Clone::clone_from(&mut $to, &$from)
+    };
+}
+
+pub(crate) use {copy_key, kept_keys, key_below, settings, value_in};
+
+/// The first version that stores settings by number. A setting that is not stored has the value that it has in this version.
+pub(crate) const NUMBERED: u32 = 14;
+
+pub(crate) fn kept_keys_below<T: Declared>(table: &str) -> Vec<String> {
+    T::kept_keys().iter().map(|key| format!("{table}.{key}")).collect()
+}
 
 /// A table of settings.
 pub trait Declared {
     /// The description of the table.
     const MEANING: &'static str;
 
-    /// The first key that is not at its default and that a cluster at this `apply_version` can't store.
+    /// The defaults, with the `older` value of each setting that came after this `apply_version`.
+    fn of_version(version: u32) -> Self;
+
+    /// The keys that have an `older` value, as `table.key`. A file that omits one keeps the stored value.
+    fn kept_keys() -> Vec<String>;
+
+    /// Takes the value of one key from another table.
+    fn copy_key(&mut self, key: &str, from: &Self);
+
+    /// The first key with a value that a cluster at this `apply_version` can't store.
     fn key_newer_than(&self, version: u32) -> Option<String>;
 }
 
@@ -103,6 +178,18 @@ pub trait Walk<W, V> {
 
 impl<T: Declared> Declared for Box<T> {
     const MEANING: &'static str = T::MEANING;
+
+    fn of_version(version: u32) -> Self {
+        Box::new(T::of_version(version))
+    }
+
+    fn kept_keys() -> Vec<String> {
+        T::kept_keys()
+    }
+
+    fn copy_key(&mut self, key: &str, from: &Self) {
+        T::copy_key(self, key, from);
+    }
 
     fn key_newer_than(&self, version: u32) -> Option<String> {
         T::key_newer_than(self, version)
@@ -175,6 +262,9 @@ pub struct Tables;
 /// A value that is no key: `config` walks it by itself.
 pub struct Apart;
 
+/// The tables that trunks and gateways share, whose keys files write without this one. `config` walks them by itself.
+pub struct Shared;
+
 /// The kinds of text that settings take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TextKind {
@@ -220,4 +310,55 @@ pub enum TextKind {
     Url,
     /// The name of a [`Quirk`](crate::Quirk).
     Quirk,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    settings! {
+        /// A table.
+        Inner {
+            /// A setting whose default differs from the behaviour before it.
+            1 limit: u32 = 4, Any, older 0, since 15;
+            /// An ordinary setting.
+            2 other: u32 = 1, Any;
+        }
+    }
+
+    settings! {
+        /// A resource.
+        Outer {
+            /// Its table.
+            1 inner: Inner = Inner::default(), Table;
+        }
+    }
+
+    fn with_limit(limit: u32) -> Outer {
+        Outer { inner: Inner { limit, other: 1 } }
+    }
+
+    #[test]
+    fn data_without_a_setting_has_its_older_value_and_a_new_resource_its_default() {
+        assert_eq!(Outer::default(), with_limit(4));
+        assert_eq!(serde_json::from_str::<Outer>("{}").unwrap(), with_limit(0));
+        assert_eq!(serde_json::to_string(&with_limit(0)).unwrap(), "{}");
+        let stored = serde_json::to_string(&with_limit(4)).unwrap();
+        assert_eq!(serde_json::from_str::<Outer>(&stored).unwrap(), with_limit(4));
+    }
+
+    #[test]
+    fn an_older_cluster_can_store_only_the_older_value() {
+        assert_eq!(with_limit(0).key_newer_than(14), None);
+        assert_eq!(with_limit(4).key_newer_than(14).as_deref(), Some("inner.limit"));
+        assert_eq!(with_limit(4).key_newer_than(15), None);
+    }
+
+    #[test]
+    fn a_kept_key_is_copied_alone() {
+        assert_eq!(Outer::kept_keys(), ["inner.limit"]);
+        let mut new = Outer::default();
+        new.copy_key("inner.limit", &Outer { inner: Inner { limit: 9, other: 9 } });
+        assert_eq!(new, with_limit(9));
+    }
 }

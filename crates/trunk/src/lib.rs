@@ -39,6 +39,7 @@ mod headers;
 mod identity;
 mod index;
 mod jurisdiction;
+mod kept;
 pub mod locate;
 mod money;
 mod name;

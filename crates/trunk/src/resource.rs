@@ -377,8 +377,9 @@ settings! {
         7 weight: u32 = 100, Within(0, 65_535);
         /// Whether we register with it, with each of its accounts.
         8 register: bool = false, Any;
-        /// Whether, without `prefixes`, it also takes extensions: names, and numbers of fewer than seven digits.
-        11 takes_extensions: bool = false, Any, since 14;
+        /// Whether, without `prefixes`, it also takes extensions: names, and numbers of fewer than seven digits. A file
+        /// that omits it [keeps the stored value](../operate/upgrade.md#omitted-keys).
+        11 takes_extensions: bool = false, Any, older true, since 14;
         /// `[gateway.quality]`.
         50 quality: Quality = Quality::default(), Apart, since 14;
         /// `[gateway.portability]`.
@@ -386,7 +387,7 @@ settings! {
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.
-        10 settings: Settings = Settings::default(), Apart;
+        10 settings: Settings = Settings::default(), Shared;
     }
 }
 
@@ -457,7 +458,7 @@ settings! {
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.
-        10 settings: Settings = Settings::default(), Apart;
+        10 settings: Settings = Settings::default(), Shared;
     }
 }
 

@@ -24,8 +24,9 @@ settings! {
         /// The order of attempts: `listed` as in the list; `price` the cheapest first for a call of three minutes, by
         /// the `tariff` of each, with unknown prices last; `weight` in proportion to the `weight` of each.
         5 order: RouteOrder = RouteOrder::Listed, OneOf;
-        /// Whether, without `prefixes`, it is also for extensions: names, and numbers of fewer than seven digits.
-        6 takes_extensions: bool = false, Any, since 14;
+        /// Whether, without `prefixes`, it is also for extensions: names, and numbers of fewer than seven digits. A file
+        /// that omits it [keeps the stored value](../operate/upgrade.md#omitted-keys).
+        6 takes_extensions: bool = false, Any, older true, since 14;
         /// A [schedule](../connect/schedules.md): the route applies only while that is open.
         50 during: Option<Name> = None, Any, since 14;
         /// A schedule: the route applies only while that is closed.

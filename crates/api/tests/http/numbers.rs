@@ -12,7 +12,7 @@ fn column(answer: &Answer, key: &str) -> String {
 }
 
 impl Bench {
-    async fn applied(&self, file: &str) -> Value {
+    pub(super) async fn applied(&self, file: &str) -> Value {
         let applied = self.ask("POST", "/v1/apply", "application/toml", file).await;
         assert_eq!(applied.status, 200, "{}", applied.body);
         applied.json()

@@ -4,4 +4,5 @@ mod carriers;
 mod mistakes;
 mod node_mistakes;
 mod priced_by_hand;
+mod print_and_parse;
 mod round_trip;

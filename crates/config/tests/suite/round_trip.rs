@@ -1,8 +1,8 @@
 //! Printed resources can be applied again, and are unchanged by the round trip.
 
 use config::{
-    NODE_TEMPLATE, Notation, Passwords, Source, check, diff, read_node, read_resources, resource_to_json,
-    resource_to_toml, resources_to_toml, resources_to_wire_json,
+    NODE_TEMPLATE, Notation, Passwords, ResourceSet, Source, check, diff, read_node, read_resources,
+    resource_to_json, resource_to_toml, resources_to_toml,
 };
 use trunk::{Change, Kind, Resource, Resources};
 
@@ -75,6 +75,11 @@ fn read(text: &str, notation: Notation) -> Result<Vec<Resource>, Vec<String>> {
     read_resources(&sources, notation, &Passwords::Refuse)
         .map(|set| set.resources)
         .map_err(|problems| problems.iter().map(ToString::to_string).collect())
+}
+
+fn wire(text: String) -> String {
+    let sources = [Source { path: "f".into(), text }];
+    read_resources(&sources, Notation::Toml, &Passwords::Refuse).expect("a valid file").to_wire_json()
 }
 
 fn full() -> Vec<Resource> {
@@ -198,7 +203,7 @@ fn printed_toml_applies_again_and_changes_nothing() {
 #[test]
 fn json_with_passwords_goes_to_the_cluster_whole() {
     let set = full();
-    let wire = resources_to_wire_json(&set).to_string();
+    let wire = ResourceSet::of(set.clone()).to_wire_json();
     assert!(wire.contains("canary-2"));
     let mut back = read(&wire, Notation::Json).unwrap();
     let mut expected = set;
@@ -283,7 +288,7 @@ fn a_node_file_fills_in_what_is_not_written() {
 #[test]
 fn no_bytes_make_the_reader_panic() {
     let whole = resources_to_toml(&full()) + SAMPLE;
-    let wire = resources_to_wire_json(&full()).to_string();
+    let wire = ResourceSet::of(full()).to_wire_json();
     for text in [whole, wire, NODE_TEMPLATE.to_owned()] {
         let bytes = text.as_bytes();
         for at in (0..bytes.len()).step_by(61) {
@@ -300,7 +305,7 @@ fn no_bytes_make_the_reader_panic() {
 fn a_key_that_the_first_release_does_not_know_is_sent_only_where_it_says_something() {
     let sent = |lines: &str| {
         let text = format!("[[trunk]]\nname = \"t\"\n[trunk.access]\nnetworks = [\"192.0.2.1/32\"]\n{lines}");
-        resources_to_wire_json(&read(&text, Notation::Toml).expect("a right file")).to_string()
+        wire(text)
     };
     for key in ["\"qop\"", "\"dial_prefixes\"", "\"refresh\""] {
         assert!(!sent("").contains(key), "{key}");
@@ -309,14 +314,21 @@ fn a_key_that_the_first_release_does_not_know_is_sent_only_where_it_says_somethi
 
     // Without anything beyond its name, no key of a tenant or gateway that the first release lacks.
     let keys = |kind: &str, more: &str| {
-        let set = read(&format!("[[{kind}]]\nname = \"x\"\n{more}"), Notation::Toml).expect("a right file");
-        let file: serde_json::Value = serde_json::from_str(&resources_to_wire_json(&set)).expect("JSON");
+        let file: serde_json::Value =
+            serde_json::from_str(&wire(format!("[[{kind}]]\nname = \"x\"\n{more}"))).expect("JSON");
         let resource = &file[kind][0];
         resource.as_object().expect("a table").keys().cloned().collect::<Vec<_>>()
     };
     assert_eq!(keys("tenant", ""), ["name"]);
     let gateway = "targets = [\"sip:192.0.2.1\"]\nnetworks = [\"192.0.2.1/32\"]\n";
-    assert!(!keys("gateway", gateway).contains(&"tenant".to_owned()));
+    assert_eq!(keys("gateway", gateway), ["name", "targets", "networks"]);
+    // An omitted key keeps its stored value, so one that is written is sent even at its default.
+    assert!(
+        keys("gateway", &format!("takes_extensions = false\n{gateway}"))
+            .contains(&"takes_extensions".to_owned())
+    );
+    assert_eq!(keys("tariff", "currency = 'EUR'"), ["name", "currency", "trunk_fee", "number_fee"]);
+    assert!(keys("tariff", "currency = 'EUR'\nrates = []").contains(&"rates".to_owned()));
     assert!(keys("gateway", &format!("tenant = \"y\"\n{gateway}")).contains(&"tenant".to_owned()));
     assert!(keys("tenant", "credit = \"0\"\n").contains(&"credit".to_owned()));
 }

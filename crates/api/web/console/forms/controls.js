@@ -19,7 +19,10 @@ export function control(field, value, usual, set) {
   const { key, input, choices } = field;
   if (key === "steps") return stepsControl(value ?? [], set);
   if (input === "boolean") {
-    const box = el("input", { type: "checkbox", checked: value ?? usual, onchange: () => set(box.checked === usual ? undefined : box.checked) });
+    // A key that the resource has stays in it, since some keep their stored value when they are left out.
+    const onchange = () => set(box.checked === usual && value === undefined ? undefined : box.checked);
+    const box = el("input", { type: "checkbox", checked: value ?? usual });
+    box.addEventListener("change", onchange);
     return box;
   }
   if (input === "texts" && choices.length) return checkboxes(choices, value ?? usual, set);
