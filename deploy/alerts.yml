@@ -180,6 +180,11 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.tenant }} spends far more than usual: `banyan usage --tenant {{ $labels.tenant }} --by destination --since 1h`"
+      - alert: BanyanCallHadNoPrice
+        expr: max by (trunk) (banyan_unpriced_call_alert) == 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "a call of {{ $labels.trunk }} to a carrier had no price: add a rate to its tariff, or set refuse_unrated"
       - alert: BanyanTenantBalanceIsLow
         expr: max by (tenant) (banyan_tenant_alert{alert="low-balance"}) == 1
         labels: { severity: ticket }

@@ -161,6 +161,8 @@ pub enum BillingOrder {
     Holdings(i64, Vec<(Name, Vec<Holding>)>),
     /// Raises or clears alerts. One that is in that state already is ignored.
     Alerts(Vec<TenantAlert>),
+    /// Clears the alerts about these calls at this time, unless their trunks have made later ones. Since version 15.
+    ClearUnpriced(WallTime, Vec<crate::UnpricedCall>),
 }
 
 /// The length of a day of UTC.

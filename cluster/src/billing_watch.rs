@@ -42,6 +42,12 @@ impl BillingWatch {
                 propose(BillingOrder::Holdings(now.0.div_euclid(DAY_MS), some.to_vec()));
             }
         }
+        let unpriced = cluster.read(|state| state.unpriced_calls().clone());
+        let over = unpriced.values().filter(|call| call.is_over(&resources, now));
+        let over: Vec<_> = over.take(ORDER_MAX).map(|call| (**call).clone()).collect();
+        if !over.is_empty() {
+            propose(BillingOrder::ClearUnpriced(now, over));
+        }
         let mut alerts = changes(cluster, AlertKind::LowBalance, low_balances(cluster, &resources), now);
         // While usage is unknown, these alerts stay as they are.
         if let Ok(unusual) = self.unusual_spending(cluster, &resources, now) {

@@ -41,6 +41,7 @@ pub mod shard;
 mod sink;
 pub mod state;
 mod time;
+mod unpriced;
 mod user;
 mod v2;
 
@@ -77,6 +78,7 @@ pub use state::{
     APPLY_VERSION, Activation, Delta, HomeKind, LiveCall, LiveCallCounts, LiveCalls, Restore, SnapshotError,
     StageOrder, State, Usage,
 };
+pub use unpriced::UnpricedCall;
 pub use user::{PasswordHash, Session, User, UserOrder};
 
 pub use state::{Prompt, PromptKey, Prompts};

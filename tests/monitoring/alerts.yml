@@ -246,6 +246,18 @@ tests:
             exp_annotations:
               summary: "the balance of cafe is low: `banyan get balance cafe`"
 
+  - interval: 1m
+    input_series:
+      - { series: 'banyan_unpriced_call_alert{trunk="shop",instance="a"}', values: '1x3' }
+      - { series: 'banyan_unpriced_call_alert{trunk="shop",instance="b"}', values: '1x3' }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: BanyanCallHadNoPrice
+        exp_alerts:
+          - exp_labels: { severity: ticket, trunk: shop }
+            exp_annotations:
+              summary: "a call of shop to a carrier had no price: add a rate to its tariff, or set refuse_unrated"
+
   # Neither a short burst nor a drain is an overload.
   - interval: 30s
     input_series:

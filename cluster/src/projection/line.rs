@@ -88,6 +88,7 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         callee_tenant: cdr.callee.as_ref().and_then(|it| it.tenant.as_deref()),
         callee_trunk: cdr.callee.as_ref().map(|it| it.trunk.as_str()),
         callee_caller_id: cdr.callee_caller_id(),
+        canonical_number: facts.canonical(),
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use machine::WallTime;
 use record::{Admit, CallId, CallRecord, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, Refuse};
 use serde::{Deserialize, Serialize};
-use trunk::{Direction, Name, Party, Scope, Slot};
+use trunk::{Direction, Name, Party, Rating, Scope, Slot};
 
 /// A live call without its dialogs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,8 +33,8 @@ pub struct CallSummary {
     pub call_id: String,
     /// The caller's number.
     pub from: String,
-    /// The number that was called.
-    pub to: String,
+    /// The number that was called. From version 15 on, a canonical form that differs follows on a second line.
+    to: String,
     /// When its INVITE came.
     pub started_at: WallTime,
     /// When it was answered.
@@ -46,6 +46,14 @@ pub struct CallSummary {
 }
 
 impl CallSummary {
+    /// The number that was called, and its canonical form if that differs.
+    pub(crate) fn called(&self) -> (&str, Option<&str>) {
+        match self.to.split_once('\n') {
+            Some((to, canonical)) => (to, Some(canonical)),
+            None => (&self.to, None),
+        }
+    }
+
     /// The trunk that it is billed on.
     pub(crate) fn billed_on(&self) -> Option<&Name> {
         self.caller.trunk().or(self.callee.trunk())
@@ -61,12 +69,14 @@ impl CallSummary {
 
     /// The CDR of a call whose record is lost. Its duration is unknown, so it ends at its last known event.
     pub(crate) fn written_off(&self, node: NodeId) -> Cdr {
-        let CallSummary { call_id, from, to, caller, callee, tenant, .. } = self.clone();
+        let CallSummary { call_id, from, caller, callee, tenant, .. } = self.clone();
+        let (to, canonical) = self.called();
+        let rating = canonical.map(|number| Box::new(Rating::Canonical(number.to_owned())));
         let known = Refuse {
             key: self.key,
             party: caller,
             tenant,
-            facts: Facts { call_id, from, to, ..Facts::default() },
+            facts: Facts { call_id, from, to: to.to_owned(), rating, ..Facts::default() },
             status: if self.answered_at.is_some() { 200 } else { 500 },
             reason: format!("shard {} was lost with most of its nodes", self.shard),
             started_at: self.started_at,
@@ -114,7 +124,10 @@ impl Admitted {
             direction: admit.plan.direction,
             call_id: admit.facts.call_id.clone(),
             from: admit.facts.from.clone(),
-            to: admit.facts.to.clone(),
+            to: match admit.facts.canonical() {
+                Some(canonical) => format!("{}\n{canonical}", admit.facts.to),
+                None => admit.facts.to.clone(),
+            },
             started_at: admit.started_at,
             answered_at: None,
             slots: record::slots_for(&admit.plan, 0),

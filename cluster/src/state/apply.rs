@@ -153,6 +153,11 @@ impl State {
             Arc::make_mut(&mut cdr).callee.iter_mut().for_each(|it| it.tenant.clone_from(&trunk.tenant));
         }
         Bookkeeper::of(self).note_untaken(&cdr);
+        if self.version().has_ratings()
+            && let Some(call) = crate::UnpricedCall::of(&cdr)
+        {
+            Bookkeeper::of(self).raise_unpriced(call);
+        }
         if let Some(mut counter) = Counter::of(self) {
             counter.count_ended(&cdr);
         }

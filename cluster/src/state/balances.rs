@@ -93,7 +93,19 @@ impl<'a> Terms<'a> {
             None => ("", self.calls.summaries().get(&id).and_then(|it| it.answered_at)),
         };
         let call = Rated::outgoing(&reserve.to, caller, at.unwrap_or_default());
-        Some((Payer { tenant, tariff }, Rated { direction: reserve.direction, ..call }))
+        Some((
+            Payer { tenant, tariff },
+            Rated { direction: reserve.direction, canonical: self.canonical(id), ..call },
+        ))
+    }
+
+    /// The canonical number of a call or of its forwarded leg, if it differs from the called one.
+    fn canonical(self, id: CallId) -> Option<&'a str> {
+        match self.calls.records().get(&id.original()) {
+            Some(record) if record.id == id => record.admit.facts.canonical(),
+            Some(record) => record.attempts.last()?.forwarded.as_ref()?.canonical(),
+            None => self.calls.summaries().get(&id)?.called().1,
+        }
     }
 }
 

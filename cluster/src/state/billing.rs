@@ -15,6 +15,7 @@ use crate::balance::Payment;
 use crate::billing::{AlertKind, BillingOrder, DAY_MS, Holding, Journal, TenantAlert};
 use crate::codec;
 use crate::command::Refused;
+use crate::unpriced::UnpricedCall;
 
 /// The billing part of the state. Its changes are added to the state's `history` digest.
 #[derive(Clone, Debug, Default)]
@@ -22,8 +23,10 @@ pub(super) struct Billing {
     /// A journal outlives its tenant, for the last statement.
     journals: OrdMap<Name, Arc<Journal>>,
     raised: OrdMap<(Name, AlertKind), Arc<TenantAlert>>,
+    /// The last call without a price of each trunk, while its alert is raised.
+    unpriced: OrdMap<Name, Arc<UnpricedCall>>,
     /// The last alerts that were raised or cleared, for sinks, and how many there ever were.
-    log: Vector<Arc<TenantAlert>>,
+    log: Vector<Logged>,
     made: u64,
     /// When a backup was restored. It has no CDRs.
     restored_at: Option<WallTime>,
@@ -36,6 +39,17 @@ pub(super) enum Part {
     Journal(Name, Arc<Journal>),
     Raised(Arc<TenantAlert>),
     Logged(Arc<TenantAlert>),
+    /// Since version 15, as is the next.
+    Unpriced(Arc<UnpricedCall>),
+    LoggedUnpriced(Arc<UnpricedCall>, Option<WallTime>),
+}
+
+/// An alert that was raised or cleared.
+#[derive(Clone, Debug)]
+enum Logged {
+    Tenant(Arc<TenantAlert>),
+    /// With the time, if it was cleared.
+    Unpriced(Arc<UnpricedCall>, Option<WallTime>),
 }
 
 impl Billing {
@@ -45,7 +59,11 @@ impl Billing {
         head.into_iter()
             .chain(self.journals.into_iter().map(|(tenant, journal)| Part::Journal(tenant, journal)))
             .chain(self.raised.into_iter().map(|(_, alert)| Part::Raised(alert)))
-            .chain(self.log.into_iter().map(Part::Logged))
+            .chain(self.unpriced.into_iter().map(|(_, call)| Part::Unpriced(call)))
+            .chain(self.log.into_iter().map(|logged| match logged {
+                Logged::Tenant(alert) => Part::Logged(alert),
+                Logged::Unpriced(call, cleared_at) => Part::LoggedUnpriced(call, cleared_at),
+            }))
     }
 
     pub(super) fn take(&mut self, part: Part) {
@@ -53,7 +71,9 @@ impl Billing {
             Part::Head(made, restored_at) => (self.made, self.restored_at) = (made, restored_at),
             Part::Journal(tenant, journal) => drop(self.journals.insert(tenant, journal)),
             Part::Raised(alert) => drop(self.raised.insert((alert.tenant.clone(), alert.kind), alert)),
-            Part::Logged(alert) => self.log.push_back(alert),
+            Part::Logged(alert) => self.log.push_back(Logged::Tenant(alert)),
+            Part::Unpriced(call) => drop(self.unpriced.insert(call.trunk.clone(), call)),
+            Part::LoggedUnpriced(call, cleared_at) => self.log.push_back(Logged::Unpriced(call, cleared_at)),
         }
     }
 
@@ -86,6 +106,17 @@ impl Billing {
             (true, false) => drop(self.raised.remove(&key)),
             _ => return,
         }
+        self.append(Logged::Tenant(alert));
+    }
+
+    fn clear_unpriced(&mut self, call: &UnpricedCall, at: WallTime) {
+        if self.unpriced.get(&call.trunk).is_some_and(|last| **last == *call) {
+            self.unpriced.remove(&call.trunk);
+            self.append(Logged::Unpriced(Arc::new(call.clone()), Some(at)));
+        }
+    }
+
+    fn append(&mut self, alert: Logged) {
         if self.log.len() == ALERTS_MAX {
             self.log.pop_front();
         }
@@ -98,7 +129,10 @@ impl Billing {
         let Billing { log, made, .. } = self;
         let (mut lines, first) = (String::new(), made.saturating_sub(log.len() as u64) + 1);
         for (number, alert) in (first..).zip(log).skip_while(|(number, _)| *number <= seq).take(LINES_MAX) {
-            let line = alert.line(number);
+            let line = match alert {
+                Logged::Tenant(alert) => alert.line(number),
+                Logged::Unpriced(call, cleared_at) => call.line(number, *cleared_at),
+            };
             if !lines.is_empty() && lines.len() + line.len() > max_bytes {
                 break;
             }
@@ -117,6 +151,10 @@ impl Billing {
 
     pub(super) fn raised(&self) -> &OrdMap<(Name, AlertKind), Arc<TenantAlert>> {
         &self.raised
+    }
+
+    pub(super) fn unpriced(&self) -> &OrdMap<Name, Arc<UnpricedCall>> {
+        &self.unpriced
     }
 
     pub(super) fn alerts_made(&self) -> u64 {
@@ -149,8 +187,22 @@ impl<'a> Bookkeeper<'a> {
                 all.iter().for_each(|(tenant, holdings)| self.billing.hold(tenant, *day, holdings));
             }
             BillingOrder::Alerts(all) => all.iter().for_each(|alert| self.billing.alert(alert)),
+            BillingOrder::ClearUnpriced(at, calls) => {
+                for call in calls {
+                    self.billing.clear_unpriced(call, *at);
+                }
+            }
         }
         self.add_to_history(order);
+    }
+
+    /// Raises the alert of the call's trunk, unless it is raised already.
+    pub(super) fn raise_unpriced(&mut self, call: UnpricedCall) {
+        self.add_to_history(&call);
+        let call = Arc::new(call);
+        if self.billing.unpriced.insert(call.trunk.clone(), call.clone()).is_none() {
+            self.billing.append(Logged::Unpriced(call, None));
+        }
     }
 
     /// Applies a payment, and enters it in the journal unless it is a repeated one.

@@ -124,7 +124,7 @@ impl<'a> LiveCall<'a> {
     pub fn numbers(self) -> [&'a str; 2] {
         match self {
             LiveCall::Full(it) => [&it.admit.facts.from, &it.admit.facts.to],
-            LiveCall::Summary(it) => [&it.from, &it.to],
+            LiveCall::Summary(it) => [&it.from, it.called().0],
         }
     }
 

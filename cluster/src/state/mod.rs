@@ -461,6 +461,11 @@ impl State {
         self.billing.raised()
     }
 
+    /// The last call without a price of each trunk for which that alert is raised.
+    pub fn unpriced_calls(&self) -> &imbl::OrdMap<Name, Arc<crate::UnpricedCall>> {
+        self.billing.unpriced()
+    }
+
     /// The JSON lines of the kept alerts that follow a number: as many as fit, but at least one.
     pub fn alerts_after(&self, seq: u64, max_bytes: usize) -> Vec<u8> {
         self.billing.alerts_after(seq, max_bytes)

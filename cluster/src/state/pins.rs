@@ -36,15 +36,15 @@ impl Pins {
             return;
         }
         for call in calls.filter(|call| call.answered_at().is_some()) {
-            for (id, scope, number) in rated_by(call) {
+            for (id, scope, (number, canonical)) in rated_by(call) {
                 let (old, new) = (before.tariff_of(&scope), after.tariff_of(&scope));
                 if old.map(std::ptr::from_ref) == new.map(std::ptr::from_ref)
                     || self.get(id, &scope, number).is_some()
                 {
                     continue;
                 }
-                let tariff = old.map(|it| it.excerpt(number));
-                if tariff != new.map(|it| it.excerpt(number)) {
+                let tariff = old.map(|it| it.excerpt(number, canonical));
+                if tariff != new.map(|it| it.excerpt(number, canonical)) {
                     self.0.entry(id).or_default().push(Pin { scope, number: number.to_owned(), tariff });
                 }
             }
@@ -86,13 +86,17 @@ impl Pins {
     }
 }
 
-/// The trunks and gateways whose tariffs may count for a call's records, each with the record's id and the rated number.
-fn rated_by(call: LiveCall<'_>) -> impl Iterator<Item = (CallId, Scope, &str)> {
+/// The trunks and gateways whose tariffs may count for a call's records, each with the record's id and the rated number
+/// with its canonical form.
+fn rated_by(call: LiveCall<'_>) -> impl Iterator<Item = (CallId, Scope, (&str, Option<&str>))> {
     let (id, (caller, callee)) = (call.id(), call.parties());
     let (number, payer, forwarded) = match call {
-        LiveCall::Summary(it) => (it.to.as_str(), None, None),
+        LiveCall::Summary(it) => (it.called(), None, None),
         LiveCall::Full(it) => (
-            it.admit.facts.rated(it.admit.plan.direction, it.admit.started_at).to,
+            (
+                it.admit.facts.rated(it.admit.plan.direction, it.admit.started_at).to,
+                it.admit.facts.canonical(),
+            ),
             it.admit.billed_on().map(|(trunk, _)| Scope::Trunk(trunk.clone())),
             it.attempts.last().and_then(|tried| tried.forwarded.as_deref()),
         ),
@@ -102,7 +106,7 @@ fn rated_by(call: LiveCall<'_>) -> impl Iterator<Item = (CallId, Scope, &str)> {
         let callee = callee.clone();
         move |by| {
             let scopes = [Some(Scope::Trunk(by.trunk.clone())), callee.clone()].into_iter().flatten();
-            scopes.map(move |scope| (id.forwarded(), scope, by.rated_number()))
+            scopes.map(move |scope| (id.forwarded(), scope, (by.rated_number(), by.canonical())))
         }
     });
     [Some(caller.scope()), payer, callee]

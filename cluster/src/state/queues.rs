@@ -4,21 +4,30 @@ use std::ops::Bound;
 
 use imbl::OrdMap;
 use machine::ClusterTime;
-use record::{CallId, CallRecord};
-use trunk::Scope;
+use record::{CallId, CallRecord, IvrState};
+use trunk::{Name, Resources, Scope, Step};
 
 /// A caller's rank: when it joined, then its id.
 type Rank = (ClusterTime, CallId);
 
-/// For each limit and caller: whether a target of the caller rings already.
+/// A queue: its trunk, flow and step.
+type QueueId = (Name, Name, u16);
+
+/// All queues.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Queues(OrdMap<Scope, OrdMap<Rank, bool>>);
+pub(super) struct Queues {
+    /// For each limit and caller: whether a target of the caller rings already.
+    by_scope: OrdMap<Scope, OrdMap<Rank, bool>>,
+    /// The number of callers in each queue that has any.
+    lengths: OrdMap<QueueId, u32>,
+}
 
 impl Queues {
     pub(super) fn add(&mut self, record: &CallRecord) {
-        let Some(place) = record.queue() else { return };
+        let (Some(ivr), Some(place)) = (&record.ivr, record.queue()) else { return };
+        *self.lengths.entry(queue_of(ivr)).or_default() += 1;
         for scope in &place.scopes {
-            self.0
+            self.by_scope
                 .entry(scope.clone())
                 .or_default()
                 .insert((place.since, record.id), record.has_target_slots());
@@ -26,14 +35,29 @@ impl Queues {
     }
 
     pub(super) fn remove(&mut self, record: &CallRecord) {
-        let Some(place) = record.queue() else { return };
+        let (Some(ivr), Some(place)) = (&record.ivr, record.queue()) else { return };
+        if let Some(length @ 2..) = self.lengths.remove(&queue_of(ivr)) {
+            self.lengths.insert(queue_of(ivr), length - 1);
+        }
         for scope in &place.scopes {
-            if self.0.get_mut(scope).is_some_and(|callers| {
+            if self.by_scope.get_mut(scope).is_some_and(|callers| {
                 callers.remove(&(place.since, record.id)).is_some() && callers.is_empty()
             }) {
-                self.0.remove(scope);
+                self.by_scope.remove(scope);
             }
         }
+    }
+
+    /// The `max_length` of the queue that a call joins with the state `next`, if that queue is full.
+    pub(super) fn refuses(&self, record: &CallRecord, next: &IvrState, resources: &Resources) -> Option<u32> {
+        let queue = queue_of(next);
+        let has_place = record.ivr.as_ref().is_some_and(|ivr| ivr.queue.is_some() && queue_of(ivr) == queue);
+        if next.queue.is_none() || has_place {
+            return None;
+        }
+        let max_length =
+            Step::max_length(resources.flows.get(&next.flow)?.steps.get(usize::from(next.step))?)?;
+        (*self.lengths.get(&queue)? >= max_length).then_some(max_length)
     }
 
     /// The number of channels of a limit that are kept for callers before this call, up to `most`.
@@ -43,7 +67,7 @@ impl Queues {
         record: Option<&CallRecord>,
         most: impl FnOnce() -> usize,
     ) -> u32 {
-        let Some(callers) = self.0.get(scope) else { return 0 };
+        let Some(callers) = self.by_scope.get(scope) else { return 0 };
         let rank = record.and_then(|it| Some((it.queue()?.since, it.id)));
         let before = callers.range((Bound::Unbounded, rank.map_or(Bound::Unbounded, Bound::Excluded)));
         before.filter(|(_, rings)| !**rings).take(most()).count() as u32
@@ -52,7 +76,7 @@ impl Queues {
     /// The callers whose turn has come. `free` gives the free channels of a limit; without a limit, one caller is served at a time.
     pub(super) fn turns(&self, free: impl Fn(&Scope) -> Option<usize>) -> Vec<CallId> {
         let mut turns = Vec::new();
-        for (scope, callers) in &self.0 {
+        for (scope, callers) in &self.by_scope {
             let (looked_at, served) = free(scope).map_or((1, 1), |free| (usize::MAX, free));
             turns.extend(
                 callers
@@ -68,7 +92,12 @@ impl Queues {
 
     /// Every queued caller, the first one first.
     pub(super) fn callers(&self) -> Vec<CallId> {
-        let ranks: std::collections::BTreeSet<&Rank> = self.0.values().flat_map(OrdMap::keys).collect();
+        let ranks: std::collections::BTreeSet<&Rank> =
+            self.by_scope.values().flat_map(OrdMap::keys).collect();
         ranks.into_iter().map(|(_, call)| *call).collect()
     }
+}
+
+fn queue_of(ivr: &IvrState) -> QueueId {
+    (ivr.owner.clone(), ivr.flow.clone(), ivr.step)
 }

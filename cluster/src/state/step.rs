@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use machine::museum::planted;
 use record::{
-    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, End, Epoch, HomeId, Limited, LimitedBy,
-    NodeId, Phase, Refuse,
+    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, End, Epoch, HomeId, IvrState, Limited,
+    LimitedBy, NodeId, Phase, Refuse,
 };
-use trunk::{Direction, Forwarded, Name, Rated, Scope, Side, Slot, Target};
+use trunk::{Direction, Forwarded, Name, Rated, Rating, Scope, Side, Slot, Target};
 
 use super::shards::{Escrow, Ledger, borrower};
 use super::windows::Windows;
@@ -186,7 +186,10 @@ impl Step<'_> {
 
     /// Money for the first minute of a call.
     fn set_aside(&mut self, admit: &Admit) -> Result<(), Limited> {
-        let Some((trunk, _)) = admit.billed_on().filter(|_| !admit.emergency) else { return Ok(()) };
+        let Some((trunk, _)) = admit.billed_on() else { return Ok(()) };
+        if admit.emergency || admit.facts.is_exempt() {
+            return Ok(());
+        }
         let call = admit.facts.rated(admit.plan.direction, admit.started_at);
         self.state.balances.reserve(self.call, trunk, call, None, &self.state.resources)
     }
@@ -220,6 +223,9 @@ impl Step<'_> {
         }
         let target = admit.plan.targets.get(usize::from(target)).filter(|_| !admit.emergency);
         let Some(by) = target.and_then(|it| it.forwarded.as_deref()) else { return Ok(()) };
+        if by.rating.as_deref() == Some(&Rating::Exempt) {
+            return Ok(());
+        }
         let in_flow = record.filter(|it| !is_per_leg && matches!(it.phase, Phase::Answered { .. }));
         let answered = in_flow.map(|it| it.moments.answered);
         self.state.balances.reserve(id, &by.trunk, rated(admit, by), answered, &self.state.resources)
@@ -316,10 +322,8 @@ impl Step<'_> {
                 record::Outcome::Done
             }
             Change::Ivr(ivr) => {
-                let released = record.slots_released_in(ivr);
-                self.state.slots.release(self.call, &released);
-                self.update(change, None);
-                record::Outcome::Done
+                let record = record.clone();
+                self.change_ivr(&record, ivr, change)
             }
             Change::Proof(proof) if self.state.take_proof(proof) => record::Outcome::Done,
             Change::Proof(_) => record::Outcome::Replayed,
@@ -336,6 +340,26 @@ impl Step<'_> {
                 record::Outcome::Done
             }
         }
+    }
+
+    /// Records a call's step in a flow. Joining a full queue is refused.
+    fn change_ivr(&mut self, record: &CallRecord, ivr: &IvrState, change: &Change) -> record::Outcome {
+        let full = self.state.calls.queues().refuses(record, ivr, &self.state.resources);
+        if let Some(limit) = full
+            && self.state.version().limits_queues()
+        {
+            let scope = ivr.flow.clone();
+            return record::Outcome::Limited(Limited {
+                kind: LimitedBy::Concurrent,
+                scope,
+                limit,
+                egress: true,
+                retry_after_s: 0,
+            });
+        }
+        self.state.slots.release(self.call, &record.slots_released_in(ivr));
+        self.update(change, None);
+        record::Outcome::Done
     }
 
     /// The call is answered. A forwarded leg costs from its own answer on, which may come long after that of a flow.
@@ -457,7 +481,11 @@ fn forwarders(admit: &Admit, target: u16) -> Vec<Name> {
 }
 
 fn rated<'a>(admit: &'a Admit, by: &'a Forwarded) -> Rated<'a> {
-    Rated { to: by.rated_number(), ..admit.facts.rated(Direction::Forward, admit.started_at) }
+    Rated {
+        to: by.rated_number(),
+        canonical: by.canonical(),
+        ..admit.facts.rated(Direction::Forward, admit.started_at)
+    }
 }
 
 fn slot_limited(slot: &Slot, limit: u32) -> Limited {

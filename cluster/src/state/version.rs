@@ -85,6 +85,12 @@ gates! {
         /// Whether a home's next holder reads its answered calls from their shard.
         freezes_calls
     }
+    FOURTH {
+        /// Whether legs can have a `Rating`, and those without a price raise an alert.
+        has_ratings,
+        /// Whether a queue's `max_length` is enforced.
+        limits_queues
+    }
 }
 
 impl Version {

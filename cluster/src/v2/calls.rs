@@ -43,7 +43,7 @@ frozen! { Refuse = record::Refuse {
 frozen! { Plan = trunk::Plan {
     called: String, direction: Direction, tenant: Option<Name>, slots: Vec<Slot>, windows: Vec<Name>, targets: Vec<Target>,
     emergency: bool, max_duration: Duration
-} }
+} + rating }
 
 frozen! { Target = trunk::Target {
     party: Party, uri: String, host: Host, port: Option<u16>, transport: Transport, slots: Vec<Slot>, is_failover: bool,
@@ -52,7 +52,7 @@ frozen! { Target = trunk::Target {
 
 frozen! { Registration = trunk::Registration { route: Vec<String>, user: String } }
 
-frozen! { Forwarded = trunk::Forwarded { trunk: Name, tenant: Option<Name>, called: String, windows: Vec<Name> } + routing_number }
+frozen! { Forwarded = trunk::Forwarded { trunk: Name, tenant: Option<Name>, called: String, windows: Vec<Name> } + routing_number, rating }
 
 frozen! { Caller = trunk::Caller {
     number: String, display: Option<String>, asserted: String, source: IdentityHeader, private: bool
@@ -61,7 +61,7 @@ frozen! { Caller = trunk::Caller {
 frozen! { Facts = record::Facts {
     call_id: String, from: String, to: String, asserted: Option<String>, presented: Option<String>, diversion: Vec<String>,
     charge_number | details: Charged, tag | tag_answer: Tags, warnings: Vec<String>
-} + link, routing_number }
+} + link, routing_number, rating }
 
 frozen! { Details = record::Details {
     cnam: Option<String>, isup_oli: Option<String>, jip: Option<String>, attestation: Option<Attestation>,

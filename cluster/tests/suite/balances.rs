@@ -391,6 +391,7 @@ fn a_forwarded_leg_is_paid_by_its_trunk_or_passed_over() {
         let mut admit = admit(house.calls, "outsider", targets);
         let payer = trunk::Forwarded {
             routing_number: None,
+            rating: None,
             trunk: name("t"),
             tenant: Some(name("house")),
             called: NUMBER.into(),

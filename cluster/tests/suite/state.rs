@@ -112,6 +112,7 @@ fn ps20_a_forwarded_call_is_counted_by_the_trunk_that_forwards_it() {
     let onward = || {
         let forwarded = trunk::Forwarded {
             routing_number: None,
+            rating: None,
             trunk: name("f"),
             tenant: None,
             called: "+316".into(),

@@ -260,6 +260,7 @@ pub fn admit(n: u64, from: &str, gateways: &[&str]) -> Admit {
         seed: n,
         party: Party::Trunk { name: name(from), account: None },
         plan: Plan {
+            rating: None,
             called: "+31201234567".to_owned(),
             direction: Direction::Out,
             tenant: None,

@@ -102,6 +102,9 @@ pub(crate) async fn examine(
     let calls = tokio::task::spawn_blocking(move || calls(&records, &of)).await;
     findings.extend(calls.unwrap_or_default());
     findings.push(ours.firewall(&trunk));
+    if let Some((found, advice)) = config::emergency_problem(&resources, &trunk) {
+        findings.push(Finding::new("emergency", Outcome::Todo, found, advice));
+    }
     let own = resources.numbers_of(&trunk.name).next().map(|number| number.e164.as_str());
     let queue = trunk.destinations.fallout.iter().find(|number| trunk::international(number).is_some());
     for number in own.into_iter().chain(queue.map(String::as_str)) {

@@ -114,6 +114,12 @@ pub(crate) fn alerts(node: &NodeHandle, caller: &Caller, status: &Status) -> Vec
         let level = if it.kind == cluster::AlertKind::LowBalance { "note" } else { "bad" };
         alert(level, "tenant", Some(it.tenant.as_str()), &it.message())
     }));
+    // A customer is not told which of its calls are free.
+    if caller.tenant.is_none() {
+        let unpriced = node.cluster().read(|state| state.unpriced_calls().clone());
+        alerts
+            .extend(unpriced.values().map(|call| alert("bad", "trunk", Some(&call.trunk), &call.message())));
+    }
     alerts
 }
 

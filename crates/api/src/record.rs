@@ -115,6 +115,8 @@ pub(crate) struct CallDetailRecord {
     callee_trunk: Option<String>,
     /// The caller ID that it was shown
     callee_caller_id: Option<String>,
+    /// The international form of the number by which it was routed and rated, if that was dialled in another
+    canonical_number: Option<String>,
 }
 
 /// A target that was called.

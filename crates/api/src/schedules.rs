@@ -19,11 +19,8 @@ pub(crate) struct ScheduleState {
 
 /// The schedules of a trunk's call to a number as it dials it.
 pub(crate) fn of(resources: &Resources, trunk: &Trunk, dialled: &str, now: WallTime) -> Vec<ScheduleState> {
-    if resources.is_emergency(dialled) {
-        return Vec::new();
-    }
     let schedules =
-        trunk::Schedule::of_call(resources, trunk.tenant.as_ref(), &trunk.identity.number(dialled));
+        Schedule::of_call(resources, trunk, trunk::DialPlan::new(resources, trunk).target(dialled));
     schedules.into_iter().map(|it| state(it, now)).collect()
 }
 

@@ -7,8 +7,8 @@ use call::{Context, Limited, LimitedBy};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
 use trunk::{
-    COMPARED_MS, Carried, Charged, Name, Party, Plan, Price, Rated, RouteOrder, Routing, Scope, SipTarget,
-    Target, Trunk,
+    COMPARED_MS, Carried, Charged, DialPlan, Name, Party, Plan, Price, Rated, Rating, RouteOrder, Routing,
+    Scope, SipTarget, Target, Trunk,
 };
 
 use trunk::{Listing, LookedUp, Lookups, RoutingNumber};
@@ -75,9 +75,10 @@ impl NumberLookup {
     }
 }
 
-/// The number by which a plan is routed and rated.
-fn routed<'a>(plan: &'a Plan, routing: Routing<'a>) -> &'a str {
-    routing.lookups.routing_number(&plan.called).unwrap_or(&plan.called)
+/// A planned call, as tariffs see it.
+fn rated<'a>(plan: &'a Plan, routing: Routing<'a>) -> Rated<'a> {
+    let to = routing.lookups.routing_number(&plan.called).unwrap_or(&plan.called);
+    Rated { canonical: plan.rating.as_deref().and_then(Rating::canonical), ..routing.rated(to) }
 }
 
 /// The response that the caller would receive.
@@ -171,8 +172,11 @@ pub(crate) async fn way(
 fn unpriced(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) -> Option<Answer> {
     let resources = &context.resources;
     let tenant = resources.tenants.get(trunk.tenant.as_ref()?)?;
-    tenant.credit.or(tenant.cap_per_hour).or(tenant.cap_per_day).filter(|_| !plan.emergency)?;
-    let call = routing.rated(routed(plan, routing));
+    tenant.credit.or(tenant.cap_per_hour).or(tenant.cap_per_day)?;
+    if plan.emergency || plan.rating.as_deref() == Some(&Rating::Exempt) {
+        return None;
+    }
+    let call = rated(plan, routing);
     let rate = resources.tariffs.get(trunk.tariff.as_ref()?)?.rate(call);
     let scope = trunk.name.clone();
     let limited = Limited { kind: LimitedBy::Unpriced, scope, limit: 0, egress: false, retry_after_s: 0 };
@@ -181,7 +185,7 @@ fn unpriced(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>)
 
 /// The trunk's price for three minutes.
 fn price(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) -> Option<TrunkPrice> {
-    let call = Rated { lasted_ms: Some(COMPARED_MS), ..routing.rated(routed(plan, routing)) };
+    let call = Rated { lasted_ms: Some(COMPARED_MS), ..rated(plan, routing) };
     let Price { tariff, currency, amount, destination, .. } =
         context.resources.tariff_of(&Scope::Trunk(trunk.name.clone()))?.price(call)?;
     Some(TrunkPrice {
@@ -193,7 +197,8 @@ fn price(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) ->
 }
 
 fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) -> Vec<WayTarget> {
-    let carriers = context.resources.carriers(trunk.tenant.as_ref(), routed(plan, routing), routing);
+    let called = DialPlan::new(&context.resources, trunk).target(&plan.called);
+    let carriers = context.resources.gate().carriers(trunk, &called, routing);
     let row = |target: &Target| {
         let carried = match &target.party {
             Party::Gateway { name } => carriers.iter().find(|it| it.gateway.name == *name),
@@ -205,7 +210,8 @@ fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) 
             party: format!("{} {}", target.party.scope().kind(), target.party.name()),
             uri: target.uri.to_string(),
             price: carried.and_then(|it| it.price).map(|it| it.to_string()),
-            why: why(plan, target, carried) + &demotion.map(|it| format!("; {it}")).unwrap_or_default(),
+            why: why(plan, target, carried, &context.resources)
+                + &demotion.map(|it| format!("; {it}")).unwrap_or_default(),
             is_demoted: demotion.is_some(),
             is_down: is_down(target, context),
         }
@@ -214,13 +220,18 @@ fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) 
 }
 
 /// The reason why this target was selected.
-fn why(plan: &Plan, target: &Target, carried: Option<&Carried<'_>>) -> String {
+fn why(plan: &Plan, target: &Target, carried: Option<&Carried<'_>>, resources: &trunk::Resources) -> String {
+    let is_named = resources
+        .emergency
+        .as_ref()
+        .is_some_and(|emergency| emergency.gateways.contains(target.party.name()));
     let numbers = |prefix: &str| match prefix {
         "" => "all other numbers".to_owned(),
         prefix => format!("numbers with {prefix}"),
     };
     match carried {
-        _ if plan.emergency => "[emergency] names it".to_owned(),
+        _ if plan.emergency && is_named => "[emergency] names it".to_owned(),
+        _ if plan.emergency => "an emergency call, by the routes".to_owned(),
         _ if target.is_failover => "for when those before it fail".to_owned(),
         Some(Carried { route: Some(route), prefix, .. }) => {
             let order = match route.order {

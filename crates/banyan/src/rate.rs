@@ -92,6 +92,7 @@ impl Tariffs {
         let call = Rated {
             direction: Direction::from_word(text_of(record, "direction")?)?,
             to: text_of(record, "routing_number").or(text_of(record, "to"))?,
+            canonical: text_of(record, "canonical_number"),
             caller: text_of(record, "presented_caller_id").unwrap_or_default(),
             at: trunk::parse_time(text_of(record, "answered_at").or(text_of(record, "started_at"))?)?,
             lasted_ms: ms.filter(|_| text_of(record, "answered_at").is_some()),

@@ -75,10 +75,11 @@ fn capacities(node: &NodeFile) -> Vec<String> {
         let capacity = Capacity::of(&(ports.first..=ports.last), MEDIA_REST);
         format!(
             "{whose} {ports}: {} calls with media at once; {} new ones a second where a call lasts 3 minutes, {} where it \
-             lasts a second",
+             lasts a second; the last {} are kept for emergency calls",
             capacity.at_once,
             capacity.per_second(Duration::from_secs(180)),
             capacity.per_second(Duration::from_secs(1)),
+            capacity.emergency_reserve(),
         )
     };
     std::iter::once(own).chain(homes).map(line).collect()

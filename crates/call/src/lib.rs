@@ -21,7 +21,7 @@ pub use base::order::Target as TransferTarget;
 pub use base::order::{Action, Control, Order};
 pub use call::Call;
 pub use record::*;
-pub use setup::admission::{called_number, called_user};
+pub use setup::admission::{called_number, called_user, is_emergency};
 pub use setup::portability::number_queries;
 pub use setup::verification::{Claim, Inquiry};
 pub use transfer::{has_valid_replaces, replaced_call, takes_replaces};

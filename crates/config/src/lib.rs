@@ -16,6 +16,7 @@ mod cluster;
 mod conflicts;
 mod consistent;
 mod declared;
+mod emergency;
 mod field;
 mod form;
 mod header_rules;
@@ -57,6 +58,7 @@ mod writer;
 use trunk::{Kind, Resource};
 
 pub use conflicts::{conflicts, stale_caller_ids};
+pub use emergency::emergency_problem;
 pub use form::{FormField, form};
 pub use load::{Notation, Passwords, ReadEnv, ReadFile};
 pub use nearest::hint as nearest_hint;
@@ -103,6 +105,9 @@ pub fn check(sources: &[Source]) -> Checked {
     let unmet = checks::unmet(&loaded);
     judge(&loaded, &mut problems);
     checks::steps(&loaded, Severity::Error, &mut problems);
+    if unmet.is_empty() && !problems.has_errors() {
+        emergency::check(&loaded, &mut problems);
+    }
     let resources: Vec<Resource> = loaded.items.into_iter().map(|item| item.resource).collect();
     checks::report_unmet(unmet.iter(), &resources, &mut problems);
     Checked {

@@ -71,10 +71,24 @@ impl Capacity {
         Capacity { at_once: pairs(ports).map_or(0, |(_, count)| u32::from(count) / 2), rest }
     }
 
+    /// How many of those calls must be emergency calls.
+    pub fn emergency_reserve(self) -> usize {
+        emergency_reserve(self.at_once as usize)
+    }
+
     /// The sustainable calls per second, if each lasts `length` and every port rests afterwards.
     pub fn per_second(self, length: Duration) -> u32 {
         let taken_ms = (length + self.rest).as_millis().max(1);
         u32::try_from(u128::from(self.at_once) * 1000 / taken_ms).unwrap_or(u32::MAX)
+    }
+}
+
+/// Of ports for this many calls, the calls that are kept for emergencies: 2 %, and some even of a small range.
+fn emergency_reserve(calls: usize) -> usize {
+    match calls {
+        0..2 => 0,
+        2..8 => 1,
+        _ => calls.div_ceil(50).max(2),
     }
 }
 
@@ -248,6 +262,11 @@ impl PortPool {
     pub fn free(&mut self, now: Instant) -> usize {
         self.wake(now);
         self.free
+    }
+
+    /// The number of pairs, resting ones too, that calls other than emergency calls may still take.
+    pub fn unreserved(&self) -> usize {
+        (self.free + self.resting.len()).saturating_sub(2 * emergency_reserve(self.size() / 2))
     }
 
     /// The total number of pairs.

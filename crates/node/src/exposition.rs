@@ -133,7 +133,7 @@ impl Parts {
             u64::from(certificate.tries),
         );
         for write in
-            [write_nodes, write_shards, write_limits, write_sinks, write_tenant_alerts, write_demotions]
+            [write_nodes, write_shards, write_limits, write_sinks, write_billing_alerts, write_demotions]
         {
             self.site.cluster.read(|state| write(state, out));
         }
@@ -227,7 +227,7 @@ fn write_sinks(state: &State, out: &mut String) {
 }
 
 /// Appends the alerts about tenants that are raised.
-fn write_tenant_alerts(state: &State, out: &mut String) {
+fn write_billing_alerts(state: &State, out: &mut String) {
     header(
         out,
         "tenant_alert",
@@ -236,6 +236,10 @@ fn write_tenant_alerts(state: &State, out: &mut String) {
     );
     for (tenant, kind) in state.tenant_alerts().keys() {
         let _ = writeln!(out, "banyan_tenant_alert{{tenant=\"{tenant}\",alert=\"{}\"}} 1", kind.word());
+    }
+    header(out, "unpriced_call_alert", "1 while a trunk's recent call to a carrier had no price", "gauge");
+    for trunk in state.unpriced_calls().keys() {
+        let _ = writeln!(out, "banyan_unpriced_call_alert{{trunk=\"{trunk}\"}} 1");
     }
 }
 

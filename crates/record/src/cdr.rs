@@ -320,6 +320,7 @@ impl Cdr {
         let mut facts = Facts {
             to: forwarded.called.clone(),
             routing_number: forwarded.routing_number.clone(),
+            rating: forwarded.rating.clone(),
             ..cdr.facts.clone()
         };
         if record.admit.caller.private {

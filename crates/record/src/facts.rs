@@ -2,6 +2,7 @@
 
 use passport::{Attestation, Verstat};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use trunk::Rating;
 
 use crate::Admit;
 use crate::transfers::Link;
@@ -48,6 +49,9 @@ pub struct Facts {
     /// The routing number by which the call is routed and rated in place of `to`. Since version 14.
     #[serde(index = 60, skip_serializing_if = "Option::is_none")]
     pub routing_number: Option<Box<str>>,
+    /// How it is rated, if not by its number alone. Since version 15.
+    #[serde(index = 61, skip_serializing_if = "Option::is_none")]
+    pub rating: Option<Box<Rating>>,
 }
 
 impl Facts {
@@ -60,10 +64,21 @@ impl Facts {
         trunk::Rated {
             direction,
             to: self.routing_number.as_deref().unwrap_or(&self.to),
+            canonical: self.canonical(),
             caller,
             at,
             lasted_ms: None,
         }
+    }
+
+    /// The canonical form of the rated number, if it differs.
+    pub fn canonical(&self) -> Option<&str> {
+        self.rating.as_ref()?.canonical()
+    }
+
+    /// Whether the call needs neither a rate nor money.
+    pub fn is_exempt(&self) -> bool {
+        self.rating.as_deref() == Some(&Rating::Exempt)
     }
 
     /// Whether the caller's number is not shown to the tenant that is called.

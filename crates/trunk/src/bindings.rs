@@ -79,6 +79,16 @@ pub trait Bindings: Debug + Send + Sync {
         true
     }
 
+    /// Whether every node reads the [`Rating`](crate::Rating) of a leg.
+    fn has_ratings(&self) -> bool {
+        true
+    }
+
+    /// Whether the callers that wait for a trunk's customer hold less than their share of the media ports.
+    fn has_waiting_room(&self, _trunk: &Name) -> bool {
+        true
+    }
+
     /// Whether this node has room for one more call that decodes or encodes G.722 or Opus.
     fn has_codec_capacity(&self) -> bool {
         true

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+use crate::dial_plan::NationalPlan;
 use crate::name::Name;
-use crate::number::is_extension;
+use crate::number::digits_after;
 use crate::rating::{Charged, Rated};
 use crate::resource::{Gateway, Money, Tariff};
 use crate::resources::Resources;
@@ -25,6 +26,28 @@ pub struct Carried<'a> {
     pub prefix: &'a str,
     /// The carrier's price for a call of [`COMPARED_MS`]; absent if unknown.
     pub price: Option<Money>,
+}
+
+/// A call for which gateways are selected.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Routed<'a> {
+    pub(crate) call: Rated<'a>,
+    /// The country of a short number, whose gateways carry it too.
+    pub(crate) country: Option<&'static NationalPlan>,
+    pub(crate) reach: Reach,
+}
+
+/// Which gateways and routes may carry a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// All that match, even if their tariff blocks the number.
+    Emergency,
+    /// All that match.
+    Public,
+    /// Those with a matching prefix, or with `takes_extensions`.
+    Extension,
+    /// Those, and all of the tenant's own that match.
+    Fallout,
 }
 
 /// The length of the call by whose price carriers are compared: three minutes.
@@ -104,55 +127,55 @@ impl Carriers {
     }
 
     /// The gateways for a tenant's call to a number, in the order tried. If the tenant's own routes or gateways match,
-    /// no shared one is added; another tenant's are never used. An extension is routed only where it is explicitly
-    /// accepted, or as a fallout number to the tenant's own gateways.
-    pub(crate) fn carry<'a>(
-        &'a self,
+    /// no shared one is added; another tenant's are never used.
+    pub(crate) fn carry(
+        &self,
         tenant: Option<&Name>,
-        call: Rated<'a>,
-        is_fallout: bool,
+        routed: Routed<'_>,
         resources: &Resources,
         draws: &mut Draws,
-    ) -> Vec<Carried<'a>> {
-        let own = tenant.and_then(|tenant| self.own.get(tenant));
-        let is_extension = is_extension(call.to);
-        let found = own
-            .map(|ways| ways.carry(call, is_extension && !is_fallout, resources))
-            .filter(|found| !found.is_empty());
-        in_order(found.unwrap_or_else(|| self.open.carry(call, is_extension, resources)), draws)
+    ) -> Vec<Carried<'_>> {
+        if let Some(own) = tenant.and_then(|tenant| self.own.get(tenant)) {
+            let found = own.carry(routed, routed.reach == Reach::Extension, resources);
+            if !found.is_empty() {
+                return in_order(found, draws);
+            }
+        }
+        let is_extension = matches!(routed.reach, Reach::Extension | Reach::Fallout);
+        in_order(self.open.carry(routed, is_extension, resources), draws)
     }
 }
 
 impl PstnRoutes {
-    fn carry<'a>(&'a self, call: Rated<'a>, is_extension: bool, resources: &Resources) -> Candidates<'a> {
-        let mut routes =
-            self.routes.of(call.to).flat_map(|(prefix, all)| all.iter().map(move |it| (prefix, it)));
-        match routes.find(|(prefix, (route, _))| {
-            (!is_extension || !prefix.is_empty() || route.takes_extensions)
-                && route.applies(resources, call.at)
-        }) {
-            Some((prefix, (route, gateways))) => routed(route, gateways, prefix, call),
-            None => self.offered(call, is_extension),
+    fn carry(&self, routed: Routed<'_>, is_extension: bool, resources: &Resources) -> Candidates<'_> {
+        for Match { prefix, value: routes, .. } in self.routes.matches(routed) {
+            for (route, gateways) in routes {
+                let takes_number = !is_extension || !prefix.is_empty() || route.takes_extensions;
+                if takes_number && route.applies(resources, routed.call.at) {
+                    return of_route(route, gateways, prefix, routed);
+                }
+            }
         }
+        self.offered(routed, is_extension)
     }
 
     /// Ranks gateways by their own settings: known prices first, by priority and price; then by longest prefix and
     /// priority.
-    fn offered<'a>(&'a self, call: Rated<'a>, is_extension: bool) -> Candidates<'a> {
+    fn offered(&self, routed: Routed<'_>, is_extension: bool) -> Candidates<'_> {
         let mut found = Candidates::new();
-        for (prefix, carriers) in self.gateways.of(call.to) {
+        for Match { prefix, digits_left, value: carriers } in self.gateways.matches(routed) {
             for carrier in carriers
                 .iter()
                 .filter(|it| !is_extension || !prefix.is_empty() || it.gateway.takes_extensions)
             {
-                let Some(carried) = carrier.carried(None, prefix, call) else { continue };
+                let Some(carried) = carrier.carried(None, prefix, routed) else { continue };
                 if found.iter().any(|(_, it)| it.gateway.name == carried.gateway.name) {
                     continue;
                 }
                 let priority = u64::from(carried.gateway.priority);
                 let rank = match carried.price {
                     Some(price) => (false, priority, price.0),
-                    None => (true, u64::MAX - prefix.len() as u64, priority),
+                    None => (true, digits_left as u64, priority),
                 };
                 found.push((rank, carried));
             }
@@ -162,11 +185,11 @@ impl PstnRoutes {
 }
 
 /// Ranks the gateways of a route by its `order`.
-fn routed<'a>(
+fn of_route<'a>(
     route: &'a Arc<Route>,
     gateways: &'a [Carrier],
     prefix: &'a str,
-    call: Rated<'_>,
+    routed: Routed<'_>,
 ) -> Candidates<'a> {
     let rank = |place: u64, price: Option<Money>| match route.order {
         RouteOrder::Listed => (false, place, 0),
@@ -174,7 +197,7 @@ fn routed<'a>(
         RouteOrder::Weight => (false, 0, 0),
     };
     let carried = gateways.iter().zip(0..).filter_map(|(carrier, place)| {
-        let carried = carrier.carried(Some(route), prefix, call)?;
+        let carried = carrier.carried(Some(route), prefix, routed)?;
         Some((rank(place, carried.price), carried))
     });
     carried.collect()
@@ -212,9 +235,13 @@ impl Carrier {
         &'a self,
         route: Option<&'a Arc<Route>>,
         prefix: &'a str,
-        call: Rated<'_>,
+        routed: Routed<'_>,
     ) -> Option<Carried<'a>> {
-        Carried::of(&self.gateway, self.tariff.as_deref(), call).map(|it| Carried { route, prefix, ..it })
+        let carried = match Carried::of(&self.gateway, self.tariff.as_deref(), routed.call) {
+            None if routed.reach == Reach::Emergency => Carried::of(&self.gateway, None, routed.call)?,
+            carried => carried?,
+        };
+        Some(Carried { route, prefix, ..carried })
     }
 }
 
@@ -231,14 +258,30 @@ impl<T> Default for Prefixes<T> {
     }
 }
 
+/// An entry whose prefix matches a number.
+struct Match<'a, T> {
+    prefix: &'a str,
+    digits_left: usize,
+    value: &'a T,
+}
+
 impl<T> Prefixes<T> {
-    /// The entries whose prefix matches a number, longest first.
-    fn of<'a>(&'a self, number: &str) -> impl Iterator<Item = (&'a str, &'a T)> {
-        let longest = self.bytes_max.min(number.len());
-        (0..=longest).rev().filter_map(move |length| {
-            let (prefix, value) = self.table.get_key_value(number.get(..length)?)?;
-            Some((prefix.as_str(), value))
-        })
+    /// The entries that match any form of the called number, the most specific first.
+    fn matches(&self, routed: Routed<'_>) -> SmallVec<[Match<'_, T>; 4]> {
+        let Rated { to, canonical, .. } = routed.call;
+        let in_country = routed.country.map(|plan| format!("+{}{}", plan.code, canonical.unwrap_or(to)));
+        let mut found = SmallVec::<[Match<'_, T>; 4]>::new();
+        for number in [Some(to), canonical, in_country.as_deref()].into_iter().flatten() {
+            for length in 0..=self.bytes_max.min(number.len()) {
+                if let Some((prefix, value)) =
+                    number.get(..length).and_then(|prefix| self.table.get_key_value(prefix))
+                {
+                    found.push(Match { prefix, digits_left: digits_after(prefix, number), value });
+                }
+            }
+        }
+        found.sort_by_key(|found| found.digits_left);
+        found
     }
 }
 

@@ -95,6 +95,7 @@ impl Chosen<'_> {
             windows,
             targets,
             emergency: false,
+            rating: None,
             max_duration,
         })
     }

@@ -1,5 +1,6 @@
 //! Expands the `delivery` entries of a DID into targets, with the slots that each needs.
 
+use crate::dial_plan::{Called, DialPlan};
 use crate::service::ServiceUrl;
 use crate::steps::Step as FlowStep;
 use std::net::{IpAddr, Ipv4Addr};
@@ -128,7 +129,7 @@ impl<'a> Expansion<'a> {
         match spec {
             TargetSpec::Sip(target) => self.push(target, place, user),
             TargetSpec::Srv(domain) => self.push(&SipTarget::of_domain(domain), place, user),
-            TargetSpec::Number(called) => self.add_called(place, &owner.identity.number(called)),
+            TargetSpec::Number(called) => self.add_called(place, called),
             TargetSpec::Trunk { name, user } => self.add_trunk(name, user, is_failover),
             TargetSpec::Account(account) => self.add_account(*account, owner, user, is_failover),
             // If flows may not run, the target is skipped.
@@ -158,20 +159,25 @@ impl<'a> Expansion<'a> {
     /// Whether a target is another number of the same trunk, without a delivery of its own.
     fn leads_back(&self, spec: &TargetSpec, owner: &Trunk) -> bool {
         let TargetSpec::Number(called) = spec.plain() else { return false };
-        let number = self.resources.number(&owner.identity.number(called));
-        number.is_some_and(|number| number.is_of(&owner.name) && number.delivery.is_empty())
+        let called = DialPlan::new(self.resources, owner).target(called);
+        called
+            .hosted(self.resources)
+            .is_some_and(|(number, _)| number.is_of(&owner.name) && number.delivery.is_empty())
     }
 
     /// One of our numbers, else the PSTN.
     fn add_called(&mut self, place: Place<'_>, called: &str) {
         let resources = self.resources;
-        let found = resources.number(called);
-        match found.and_then(|number| Some((number, resources.trunk_of(number)?))) {
-            Some((_, owner)) if resources.gate().check_hosted(place.owner, owner, called).is_err() => {}
-            Some((number, owner)) => {
+        let called = &DialPlan::new(resources, place.owner).target(called);
+        match called
+            .hosted(resources)
+            .and_then(|(number, form)| Some((number, form, resources.trunk_of(number)?)))
+        {
+            Some((.., owner)) if resources.gate().check_hosted(place.owner, owner, called).is_err() => {}
+            Some((number, form, owner)) => {
                 let before = self.forwards.len();
                 self.forwards.extend(self.forwarder(place));
-                self.add_number(number, &number.as_called(called), owner, place.is_failover);
+                self.add_number(number, &number.as_called(form), owner, place.is_failover);
                 self.forwards.truncate(before);
             }
             None => self.forward(place, called, Via::Routes),
@@ -179,7 +185,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// A leg to the PSTN, for which the owner of the list pays. Its failover takes none of its slots: it may be full.
-    fn forward(&mut self, place: Place<'_>, called: &str, via: Via<'_>) {
+    fn forward(&mut self, place: Place<'_>, called: &Called, via: Via<'_>) {
         let slots = if place.may_leave { Vec::new() } else { self.slots(place.owner) };
         let mut targets = self.resources.gate().forwarded(place.owner, called, via, &slots, self.routing);
         let own = self.forwarder(place).map(|it| it.to_carrier(self.resources, place.owner));
@@ -300,7 +306,11 @@ impl<'a> Expansion<'a> {
         let resources = self.resources;
         if let Some(gateway) = resources.gate().gateway_at(target, owner) {
             let user = target.user.as_deref().unwrap_or(user);
-            return self.forward(place, &owner.identity.number(user), Via::Gateway(gateway, user));
+            return self.forward(
+                place,
+                &DialPlan::new(resources, owner).target(user),
+                Via::Gateway(gateway, user),
+            );
         }
         let party = Party::Trunk { name: owner.name.clone(), account: None };
         // A call that fails over away from the trunk takes none of its slots: it may be full of them.
@@ -383,7 +393,11 @@ impl InFlow<'_> {
                     (resources.gateways.get(name), resources.trunks.get(self.owner))
                 {
                     let place = self.place(owner);
-                    expansion.forward(place, &owner.identity.number(user), Via::Gateway(gateway, user));
+                    expansion.forward(
+                        place,
+                        &DialPlan::new(resources, owner).target(user),
+                        Via::Gateway(gateway, user),
+                    );
                 }
             }
         }

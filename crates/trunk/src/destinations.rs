@@ -1,16 +1,17 @@
 //! Destination rules for a trunk's outbound calls.
 
-use crate::country::{calling_code, countries};
+use crate::country::countries;
+use crate::dial_plan::{Called, NumberKind, without_trunk_zero};
 use crate::number::{international_readings, same};
 use crate::reject::{DestinationRule, Reject};
-use crate::settings::{Destinations, NumberFormat};
+use crate::settings::Destinations;
 
 impl Destinations {
-    /// Whether a number that is not the trunk's own may be called. `called` is in canonical form.
-    pub fn check(&self, called: &str, format: NumberFormat) -> Result<(), Reject> {
-        match self.broken_rule(called, format) {
+    /// Whether a number that is not the trunk's own may be called.
+    pub fn check(&self, called: &Called) -> Result<(), Reject> {
+        match self.broken_rule(called) {
             None => Ok(()),
-            Some(rule) => Err(Reject::Destination { called: called.to_owned(), rule }),
+            Some(rule) => Err(Reject::Destination { called: called.number.clone(), rule }),
         }
     }
 
@@ -19,65 +20,71 @@ impl Destinations {
         self.fallout.iter().any(|number| same(number, called))
     }
 
-    fn broken_rule(&self, called: &str, format: NumberFormat) -> Option<DestinationRule> {
-        if self.is_fallout(called) {
+    fn broken_rule(&self, called: &Called) -> Option<DestinationRule> {
+        if called.forms().any(|form| self.is_fallout(form)) {
             return None;
         }
         if !self.pstn {
             return Some(DestinationRule::Pstn);
         }
-        // Deny rules match every form that a carrier might accept; allow rules match only the number as written.
-        let denied = |prefix: &String| {
-            let prefix = prefix.strip_prefix('+').unwrap_or(prefix);
-            // A service code may have the number inside: `*21*0031900…#`.
-            let parts = called.split(['*', '#']).flat_map(international_readings);
-            parts.into_iter().any(|reading| reading.starts_with(prefix) || repaired(reading, prefix))
-        };
-        if self.deny_prefixes.iter().any(denied) {
+        if self.deny_prefixes.iter().any(|prefix| denies(prefix, called)) {
             return Some(DestinationRule::DenyPrefixes);
         }
-        if !self.allow_prefixes.is_empty()
-            && !self.allow_prefixes.iter().any(|prefix| called.starts_with(prefix.as_str()))
+        if !self.allow_prefixes.is_empty() && !self.allow_prefixes.iter().any(|prefix| allows(prefix, called))
         {
             return Some(DestinationRule::AllowPrefixes);
         }
-        if !self.allow_countries.is_empty() && !self.allows_country(called, format) {
+        if !self.allow_countries.is_empty()
+            && !self.allow_countries.iter().any(|country| is_in(country, called))
+        {
             return Some(DestinationRule::Country);
         }
         None
     }
+}
 
-    fn allows_country(&self, called: &str, format: NumberFormat) -> bool {
-        let digits = match (called.strip_prefix('+'), format) {
-            (Some(digits), _) => digits,
-            // Without a plus or a format that implies an international number, the country is unknown.
-            (None, NumberFormat::Any) => return false,
-            (None, NumberFormat::E164 | NumberFormat::PlusE164) => called,
-        };
-        countries(digits).iter().any(|country| self.allow_countries.iter().any(|allowed| allowed == country))
+/// A denied prefix matches every reading that a carrier might accept, and not only the canonical one.
+fn denies(prefix: &str, called: &Called) -> bool {
+    if let NumberKind::Short { .. } = called.kind {
+        // 988 is not a number in +98.
+        return called.canonical().starts_with(prefix);
+    }
+    let prefix = prefix.strip_prefix('+').unwrap_or(prefix);
+    // A service code may have the number inside: `*21*0031900…#`.
+    let mut readings =
+        called.forms().flat_map(|form| form.split(['*', '#'])).flat_map(international_readings);
+    readings.any(|digits| {
+        digits.starts_with(prefix)
+            || without_trunk_zero(digits).is_some_and(|digits| digits.starts_with(prefix))
+    })
+}
+
+/// The prefix of a whole country also allows its short numbers.
+fn allows(prefix: &str, called: &Called) -> bool {
+    match called.kind {
+        NumberKind::Short { plan: Some(plan), .. } if prefix.strip_prefix('+') == Some(plan.code) => true,
+        _ => called.forms().any(|form| form.starts_with(prefix)),
     }
 }
 
-/// Whether a number begins with a prefix once the zero behind its country's code is left out, as many carriers do.
-fn repaired(digits: &str, prefix: &str) -> bool {
-    let code = (1..=3).find_map(|length| calling_code(digits.get(..length)?));
-    let Some(code) = code else { return false };
-    let Some(national) = digits.get(code.len()..).and_then(|rest| rest.strip_prefix('0')) else {
-        return false;
-    };
-    prefix.strip_prefix(code).is_some_and(|prefix| national.starts_with(prefix))
+fn is_in(country: &str, called: &Called) -> bool {
+    match called.kind {
+        NumberKind::Short { plan: Some(plan), .. } => plan.country == country,
+        _ => called.canonical().strip_prefix('+').is_some_and(|digits| countries(digits).contains(&country)),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{DialPlan, Resources, Trunk};
 
     fn rules() -> Destinations {
         Destinations::default()
     }
 
     fn check(rules: &Destinations, called: &str, expected: Option<DestinationRule>) {
-        let got = rules.check(called, NumberFormat::Any);
+        let got = rules.check(&DialPlan::new(&Resources::default(), &Trunk::default()).target(called));
         let expected =
             expected.map_or(Ok(()), |rule| Err(Reject::Destination { called: called.into(), rule }));
         assert_eq!(got, expected, "{called}");
@@ -90,7 +97,9 @@ mod tests {
         check(&countries, "+31201234567", None);
         check(&countries, "+4930123456", None);
         check(&countries, "+33142345678", Some(DestinationRule::Country));
-        check(&countries, "0031201234567", Some(DestinationRule::Country));
+        check(&countries, "0031201234567", None);
+        check(&countries, "0033142345678", Some(DestinationRule::Country));
+        check(&countries, "0201234567", Some(DestinationRule::Country));
 
         let prefixes = Destinations { allow_prefixes: vec!["+31".into()], ..rules() };
         check(&prefixes, "+31201234567", None);

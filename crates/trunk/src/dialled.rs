@@ -1,7 +1,7 @@
 //! One value for a number, however it is written: separators, escapes and parameters (RFC 3966 §3, RFC 3261 §19.1.6),
 //! the context of a local number, and the national forms that a trunk's `dial_prefixes` name.
 //!
-//! Rules, routes, records and messages see this value only, so that no spelling passes a rule that another does not.
+//! Records and messages have this value. Rules, routes and tariffs also get its canonical form from the `DialPlan`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -234,7 +234,7 @@ const LOCAL_MIN: usize = 7;
 const UNMARKED_MIN: usize = 8;
 /// Countries whose numbers begin with a zero also when they are called from abroad: Italy, San Marino, the Vatican,
 /// Ivory Coast, Benin, Gabon and the Republic of the Congo.
-const KEEP_THEIR_ZERO: [&str; 7] = ["39", "378", "379", "225", "229", "241", "242"];
+pub(crate) const KEEP_THEIR_ZERO: [&str; 7] = ["39", "378", "379", "225", "229", "241", "242"];
 
 #[cfg(test)]
 mod tests {

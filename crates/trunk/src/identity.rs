@@ -6,7 +6,7 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
 use crate::bindings::Bindings;
 use crate::name::Name;
-use crate::number::{canonical, international, same};
+use crate::number::{in_format, international, same};
 use crate::party::Party;
 use crate::redirect::Forwarded;
 use crate::reject::{NumberField, Reject};
@@ -156,7 +156,7 @@ impl Resources {
 
     /// Whether a number has the form in which a trunk must be shown callers.
     fn can_show(&self, trunk: &Name, number: &str) -> bool {
-        self.trunks.get(trunk).is_some_and(|it| canonical(number, it.identity.number_format).is_some())
+        self.trunks.get(trunk).is_some_and(|it| in_format(number, it.identity.number_format).is_some())
     }
 
     /// The number that a trunk names in P-Charge-Info, in canonical form, if it may be billed on it.
@@ -166,7 +166,7 @@ impl Resources {
             .filter(|it| self.is_customers(trunk, it))
             .map(|it| it.as_called(number).to_string());
         let passed = || {
-            canonical(number, trunk.identity.number_format)
+            in_format(number, trunk.identity.number_format)
                 .filter(|_| trunk.identity.on_foreign == OnForeign::Pass)
         };
         own.or_else(|| self.own_form(trunk, number)).or_else(|| passed().map(Cow::into_owned))
@@ -190,8 +190,8 @@ impl Resources {
         preferred.find_map(|given| Some((given, self.own_form(trunk, &trunk.identity.number(given.user))?)))
     }
 
-    /// The caller of an emergency call: whatever it asserts, never refused.
-    pub fn caller_in_emergency(&self, identity: &Identity, received: &Received<'_>) -> Caller {
+    /// The identity that an emergency call asserts, unchecked.
+    pub(crate) fn caller_in_emergency(&self, identity: &Identity, received: &Received<'_>) -> Caller {
         let preferred = received.preferred.into_iter().flatten().next();
         let nothing_else = identity.accept.iter().all(|header| received.user(*header).is_none());
         match preferred.filter(|_| nothing_else) {
@@ -342,7 +342,7 @@ impl Identity {
             (NumberField::Rpid, received.rpid.map(|given| given.user)),
         ];
         for (field, user) in fields {
-            if user.is_some_and(|user| canonical(&self.number(user), format).is_none()) {
+            if user.is_some_and(|user| in_format(&self.number(user), format).is_none()) {
                 return Err(Reject::NumberForm { field, format });
             }
         }
@@ -356,7 +356,7 @@ impl Identity {
             (!number.is_empty()).then_some((*header, number))
         });
         let Some((header, number)) = found else { return (IdentityHeader::From, Cow::Borrowed("")) };
-        let in_form = canonical(&number, self.number_format).map(Cow::into_owned);
+        let in_form = in_format(&number, self.number_format).map(Cow::into_owned);
         (header, in_form.map_or(number, Cow::Owned))
     }
 }

@@ -89,9 +89,9 @@ fn nibble(hex: u8) -> u8 {
     }
 }
 
-/// A number in canonical form, if it has the form demanded: `+` and digits for the international forms, the text
+/// A number as it is sent and recorded, if it has the form demanded: `+` and digits for the international forms, the text
 /// itself for `any`.
-pub(crate) fn canonical(text: &str, format: NumberFormat) -> Option<Cow<'_, str>> {
+pub(crate) fn in_format(text: &str, format: NumberFormat) -> Option<Cow<'_, str>> {
     match format {
         NumberFormat::Any => (!text.is_empty()).then_some(Cow::Borrowed(text)),
         NumberFormat::PlusE164 => text.starts_with('+').then(|| international(text))?,
@@ -121,13 +121,18 @@ pub fn international(text: &str) -> Option<Cow<'_, str>> {
     Some(Cow::Owned(plain))
 }
 
-/// Whether a called user means something inside a PBX only: a name, or fewer digits than a public number has. The emergency
-/// numbers of 3GPP TS 22.101 §10.1.1 are none, so that they reach a carrier also without `[emergency]`.
+/// Whether a called user means something inside a PBX only: a name, or fewer digits than a public number has.
 pub(crate) fn is_extension(called: &str) -> bool {
     let is_dialled = called.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'*' | b'#'));
     let is_short = called.bytes().filter(u8::is_ascii_digit).count() < DIGITS_MIN;
-    let is_emergency = ["112", "911", "000", "08", "110", "999", "118", "119"].contains(&called);
-    !called.starts_with('+') && !is_emergency && (!is_dialled || is_short)
+    !called.starts_with('+') && (!is_dialled || is_short)
+}
+
+/// The digits of a number that follow a matching prefix. Of prefixes that match different forms of one number, such as
+/// `06` and `+31`, the one that leaves fewer is the more specific.
+pub(crate) fn digits_after(prefix: &str, number: &str) -> usize {
+    let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
+    if prefix.is_empty() { usize::MAX } else { digits(number).saturating_sub(digits(prefix)) }
 }
 
 /// A number as people write it, without its spaces, punctuation and `(0)`: `+31 (0)20 555-0101` is `+31205550101`.

@@ -6,7 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 use machine::museum::planted;
 
-use crate::carriers::Carried;
+use crate::carriers::{Carried, Reach, Routed};
+use crate::dial_plan::{Called, DialPlan, NumberKind};
 use crate::dialled::Dialled;
 use crate::name::Name;
 use crate::number::escape;
@@ -17,7 +18,7 @@ use crate::redirect::Forwarded;
 use crate::reject::Reject;
 use crate::resource::{Gateway, Trunk};
 use crate::resources::Resources;
-use crate::routing::{Routing, number_called, push_gateway};
+use crate::routing::{Routing, push_gateway};
 use crate::target::{Host, SipTarget};
 
 /// Which gateways carry a leg.
@@ -34,33 +35,33 @@ pub(crate) enum Via<'a> {
 pub struct Gate<'a>(pub(crate) &'a Resources);
 
 impl<'a> Gate<'a> {
-    /// The targets of a leg from `trunk` to a number in canonical form, if its rules allow that.
+    /// The targets of a leg from `trunk` to a number, if its rules allow that.
     pub(crate) fn outgoing(
         self,
         trunk: &Trunk,
-        called: &str,
+        called: &Called,
         via: Via<'_>,
         routing: Routing<'_>,
     ) -> Result<Order, Reject> {
-        trunk.destinations.check(called, trunk.identity.number_format)?;
+        if called.kind == NumberKind::Emergency {
+            return Ok(self.emergency(trunk, called, via, routing));
+        }
+        trunk.destinations.check(called)?;
         self.check_listed(trunk, called)?;
         if let Lookups::Wanted(wanted) = routing.lookups {
             crate::NumberQuery::add_of_leg(self.0, (trunk, called, via), routing, &mut wanted.borrow_mut());
             return Ok(Order::default());
         }
-        let routed = routing.lookups.routed(called)?;
-        let call = routing.rated(routed);
-        self.check_price(trunk, call)?;
+        routing.lookups.check(&called.number)?;
+        let call = routing.leg(called);
         let mut carriers = match via {
             Via::Gateway(gateway, _) => self.carried_by(gateway, call).into_iter().collect(),
-            Via::Routes => self.0.carriers_of(
-                trunk.tenant.as_ref(),
-                routed,
-                trunk.destinations.is_fallout(called),
-                routing,
-            ),
+            Via::Routes => self.carriers(trunk, called, routing),
         };
-        self.keep_profitable(trunk, call, &mut carriers)?;
+        if !self.is_exempt(trunk, called, routing) {
+            self.check_price(trunk, call)?;
+            self.keep_profitable(trunk, call, &mut carriers)?;
+        }
         // The sort is stable: demoted gateways go last, in their order.
         carriers.sort_by_key(|it| {
             it.gateway.quality.is_on() && routing.bindings.demotion(&it.gateway.name).is_some()
@@ -73,24 +74,49 @@ impl<'a> Gate<'a> {
                     push_gateway(
                         &mut targets,
                         gateway,
-                        &escape(&gateway.identity.sent(called)),
+                        &escape(&gateway.identity.sent(&called.number)),
                         None,
                         routing,
                     );
                 }
             }
         }
-        if let Some(LookedUp { result: Ok(listing), .. }) = routing.lookups.of(called) {
+        if let Some(LookedUp { result: Ok(listing), .. }) = routing.lookups.of(&called.number) {
             targets.iter_mut().for_each(|target| listing.pass_to(self.0, target));
         }
         Ok(targets)
     }
 
-    /// The same for a leg that `trunk` did not dial: each target names it as the payer, and takes `slots` of its limit.
+    fn emergency(self, trunk: &Trunk, called: &Called, via: Via<'_>, routing: Routing<'_>) -> Order {
+        let Via::Gateway(gateway, user) = via else {
+            return DialPlan::new(self.0, trunk).emergency_targets(&called.number, routing);
+        };
+        let mut targets = Order::default();
+        push_gateway(&mut targets, gateway, user, None, routing);
+        targets
+    }
+
+    /// The gateways that the routes give for a trunk's call, in the order tried. The same draw gives the same order.
+    pub fn carriers(self, trunk: &Trunk, called: &Called, routing: Routing<'_>) -> Vec<Carried<'a>> {
+        let (reach, country) = match called.kind {
+            NumberKind::Emergency => (Reach::Emergency, None),
+            NumberKind::Short { plan, .. } => (Reach::Public, plan),
+            NumberKind::Extension if trunk.destinations.is_fallout(&called.number) => (Reach::Fallout, None),
+            NumberKind::Extension => (Reach::Extension, None),
+            NumberKind::Public => (Reach::Public, None),
+        };
+        self.0.carriers_of(
+            trunk.tenant.as_ref(),
+            Routed { call: routing.leg(called), country, reach },
+            routing.draw,
+        )
+    }
+
+    /// The targets of a leg that `trunk` did not dial: each target names it as the payer, and takes `slots` of its limit.
     pub(crate) fn forwarded(
         self,
         trunk: &Trunk,
-        called: &str,
+        called: &Called,
         via: Via<'_>,
         slots: &[Slot],
         routing: Routing<'_>,
@@ -100,12 +126,17 @@ impl<'a> Gate<'a> {
             return targets;
         }
         if routing.bindings.bills_forwards() {
+            let (slots, windows) = match called.kind {
+                NumberKind::Emergency => (&[][..], Vec::new()),
+                _ => (slots, vec![trunk.name.clone()]),
+            };
             let payer = Forwarded {
                 trunk: trunk.name.clone(),
                 tenant: trunk.tenant.clone(),
-                called: called.to_owned(),
-                windows: vec![trunk.name.clone()],
-                routing_number: routing.lookups.routing_number(called).map(Box::from),
+                called: called.number.clone(),
+                windows,
+                routing_number: routing.lookups.routing_number(&called.number).map(Box::from),
+                rating: self.rating(trunk, called, routing),
             };
             for target in targets.iter_mut() {
                 target.slots.extend_from_slice(slots);
@@ -115,41 +146,45 @@ impl<'a> Gate<'a> {
         targets
     }
 
-    /// The canonical number to which `trunk` transfers a call by REFER, if it may dial that number.
+    /// The number to which `trunk` transfers a call by REFER, if it may dial that number.
     ///
     /// # Errors
     /// The rejection that a call to the number would get.
     pub fn transferred(self, trunk: &Trunk, written: &str) -> Result<String, Reject> {
-        if self.0.is_emergency(written) {
-            return Ok(written.to_owned());
+        let called = self.classify(trunk, written)?;
+        let hosted = called.hosted(self.0).map(|(number, _)| number);
+        if called.kind == NumberKind::Emergency || hosted.is_some_and(|number| number.is_of(&trunk.name)) {
+            return Ok(called.number);
         }
-        self.0.suspensions().check(trunk)?;
-        let called = number_called(written, &trunk.identity)?;
-        if self.0.number(&called).is_none_or(|number| !number.is_of(&trunk.name)) {
-            self.0.check_length(trunk, written, &called)?;
-            trunk.destinations.check(&called, trunk.identity.number_format)?;
-            match self.0.number(&called).and_then(|number| self.0.trunk_of(number)) {
-                Some(owner) => self.check_hosted(trunk, owner, &called)?,
-                None => self.check_listed(trunk, &called)?,
-            }
+        self.0.check_length(trunk, written, &called)?;
+        trunk.destinations.check(&called)?;
+        match hosted.and_then(|number| self.0.trunk_of(number)) {
+            Some(owner) => self.check_hosted(trunk, owner, &called)?,
+            None => self.check_listed(trunk, &called)?,
         }
-        Ok(called)
+        Ok(called.number)
     }
 
-    /// Rejects a leg of a suspended trunk, to unassigned stock, or to a blocked destination, unless it is an emergency call.
-    fn check_listed(self, trunk: &Trunk, called: &str) -> Result<(), Reject> {
-        let listed = || {
+    /// Classifies what a trunk dials. A suspended trunk may dial emergency numbers only.
+    pub(crate) fn classify(self, trunk: &Trunk, written: &str) -> Result<Called, Reject> {
+        let called = DialPlan::new(self.0, trunk).dialled(written);
+        if !matches!(called, Ok(Called { kind: NumberKind::Emergency, .. })) {
             self.0.suspensions().check(trunk)?;
-            if self.0.number(called).is_some_and(|it| it.trunk.is_none()) {
-                return Err(Reject::Unassigned { called: called.to_owned() });
-            }
-            self.0.blocklists.check_destination(trunk.tenant.as_ref(), called)
-        };
-        listed().or_else(|reject| if self.0.is_emergency(called) { Ok(()) } else { Err(reject) })
+        }
+        called
+    }
+
+    /// Rejects a leg of a suspended trunk, to unassigned stock, or to a blocked destination.
+    fn check_listed(self, trunk: &Trunk, called: &Called) -> Result<(), Reject> {
+        self.0.suspensions().check(trunk)?;
+        if called.hosted(self.0).is_some_and(|(number, _)| number.trunk.is_none()) {
+            return Err(Reject::Unassigned { called: called.number.clone() });
+        }
+        self.0.blocklists.check_destination(trunk.tenant.as_ref(), called)
     }
 
     /// Rejects a blocked destination that is a number of ours, unless `owner` is the same customer as `trunk`.
-    pub(crate) fn check_hosted(self, trunk: &Trunk, owner: &Trunk, called: &str) -> Result<(), Reject> {
+    pub(crate) fn check_hosted(self, trunk: &Trunk, owner: &Trunk, called: &Called) -> Result<(), Reject> {
         let blocked = self.0.blocklists.check_destination(trunk.tenant.as_ref(), called);
         blocked
             .or_else(|reject| if self.0.is_same_customer(trunk, &owner.name) { Ok(()) } else { Err(reject) })

@@ -1,6 +1,7 @@
 //! The plan of a call: what is counted, and where it is tried, in order.
 
 use crate::forward::Forward;
+use crate::rating::Rating;
 use crate::service::ServiceUrl;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::target::Host;
 /// A call's routing and limits. Computed once, at admission, and stored in the call's record.
 #[derive(Debug, Clone, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
 pub struct Plan {
-    /// The called number, in canonical form, unescaped.
+    /// The called number as it is sent and recorded, unescaped.
     #[serde(index = 1)]
     pub called: String,
     /// Its direction.
@@ -38,6 +39,9 @@ pub struct Plan {
     /// The longest that it may last.
     #[serde(index = 8)]
     pub max_duration: Duration,
+    /// How it is rated, if not by its number alone. Since version 15.
+    #[serde(index = 9, skip_serializing_if = "Option::is_none")]
+    pub rating: Option<Box<Rating>>,
 }
 
 /// One attempt of a plan.

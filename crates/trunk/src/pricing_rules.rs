@@ -1,16 +1,40 @@
 //! The rules by which prices refuse a leg to a carrier: blocked and missing rates, the highest price, and loss.
 
 use crate::carriers::{COMPARED_MS, Carried};
+use crate::dial_plan::{Called, NumberKind};
 use crate::outgoing::Gate;
-use crate::rating::{Charged, Rated};
+use crate::rating::{Charged, Rated, Rating};
 use crate::reject::Reject;
 use crate::resource::{Gateway, Trunk};
+use crate::routing::Routing;
 
 impl<'a> Gate<'a> {
     /// A gateway that a target names, with its price for a call; `None` if its tariff blocks the number.
     pub(crate) fn carried_by(self, gateway: &Gateway, call: Rated<'_>) -> Option<Carried<'a>> {
         let tariff = gateway.tariff.as_ref().and_then(|name| self.0.tariffs.get(name));
         Carried::of(self.0.gateways.get(&gateway.name)?, tariff.map(|it| &**it), call)
+    }
+
+    /// The [`Rating`] to store with a leg, if it has one and every node can read it.
+    pub(crate) fn rating(self, trunk: &Trunk, called: &Called, routing: Routing<'_>) -> Option<Box<Rating>> {
+        let rating = if self.is_exempt(trunk, called, routing) {
+            Rating::Exempt
+        } else {
+            Rating::Canonical(routing.leg(called).canonical?.to_owned())
+        };
+        routing.bindings.has_ratings().then(|| Box::new(rating))
+    }
+
+    /// Whether a leg needs neither a rate nor money.
+    pub(crate) fn is_exempt(self, trunk: &Trunk, called: &Called, routing: Routing<'_>) -> bool {
+        match called.kind {
+            NumberKind::Emergency => true,
+            NumberKind::Short { is_toll_free: true, .. } => {
+                let tariff = trunk.tariff.as_ref().and_then(|name| self.0.tariffs.get(name));
+                tariff.is_none_or(|tariff| tariff.rate(routing.leg(called)) == Charged::Unknown)
+            }
+            NumberKind::Short { .. } | NumberKind::Extension | NumberKind::Public => false,
+        }
     }
 
     /// Whether a trunk may make a call at the price that it has.

@@ -8,6 +8,7 @@ use smol_str::SmolStr;
 use crate::jurisdiction::Jurisdiction;
 use crate::money::{Money, UnitPrice};
 use crate::name::Name;
+use crate::number::digits_after;
 use crate::party::Direction;
 use crate::tariff::{Rate, Tariff};
 
@@ -38,6 +39,8 @@ pub struct Rated<'a> {
     pub direction: Direction,
     /// The number that was called.
     pub to: &'a str,
+    /// Its canonical form, if that differs.
+    pub canonical: Option<&'a str>,
     /// The caller ID; empty if there is none.
     pub caller: &'a str,
     /// When it was answered; until then, when it began.
@@ -49,7 +52,26 @@ pub struct Rated<'a> {
 impl<'a> Rated<'a> {
     /// An outgoing call that is not answered yet.
     pub const fn outgoing(to: &'a str, caller: &'a str, at: WallTime) -> Rated<'a> {
-        Rated { direction: Direction::Out, to, caller, at, lasted_ms: None }
+        Rated { direction: Direction::Out, to, canonical: None, caller, at, lasted_ms: None }
+    }
+}
+
+/// How a leg is rated, if its called number alone does not say so. Decided once, when the leg is planned.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Rating {
+    /// By this canonical number too.
+    Canonical(String),
+    /// It needs neither a rate nor money: an emergency call, or a toll-free short number without a rate.
+    Exempt,
+}
+
+impl Rating {
+    /// The canonical number, if there is one.
+    pub fn canonical(&self) -> Option<&str> {
+        match self {
+            Rating::Canonical(number) => Some(number),
+            Rating::Exempt => None,
+        }
     }
 }
 
@@ -108,11 +130,17 @@ impl Tariff {
     /// The rate that counts for a call.
     pub fn rate(&self, call: Rated<'_>) -> Charged<'_> {
         let incoming = call.direction == Direction::In;
-        match self.rates.best(call.to, incoming, call.caller, call.at) {
+        let best = |number| {
+            let rate = self.rates.best(number, incoming, call.caller, call.at)?;
+            Some((digits_after(&rate.prefix, number), rate))
+        };
+        let candidates = std::iter::once(call.to).chain(call.canonical).filter_map(best);
+        let most_specific = candidates.min_by_key(|(rest, rate)| (*rest, !rate.blocked));
+        match most_specific.map(|(_, rate)| rate) {
             Some(rate) if rate.blocked => Charged::Blocked(rate),
             Some(rate) => {
                 let by_state = rate.intrastate.or(rate.indeterminate).and_then(|_| {
-                    match Jurisdiction::of(call.caller, call.to) {
+                    match Jurisdiction::of(call.caller, call.canonical.unwrap_or(call.to)) {
                         Jurisdiction::Interstate => None,
                         Jurisdiction::Intrastate => rate.intrastate,
                         Jurisdiction::Indeterminate => rate.indeterminate,
@@ -126,9 +154,10 @@ impl Tariff {
         }
     }
 
-    /// The same tariff with only the rates whose prefix matches a number.
-    pub fn excerpt(&self, number: &str) -> Tariff {
-        Tariff { rates: self.rates.matching(number).cloned().collect(), ..self.clone() }
+    /// The same tariff with only the rates whose prefix matches a number or its canonical form.
+    pub fn excerpt(&self, number: &str, canonical: Option<&str>) -> Tariff {
+        let rates = std::iter::once(number).chain(canonical).flat_map(|number| self.rates.matching(number));
+        Tariff { rates: rates.cloned().collect(), ..self.clone() }
     }
 }
 

@@ -8,6 +8,7 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use crate::name::Name;
 use crate::party::{Party, Slot, Transport};
 use crate::plan::{Plan, Target};
+use crate::rating::Rating;
 use crate::settings::{AfterProgress, EmbeddedHeaders, HostPattern, Redirect, Untrusted};
 use crate::target::Host;
 
@@ -59,7 +60,7 @@ pub struct Forwarded {
     /// Its tenant.
     #[serde(index = 2, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<Name>,
-    /// The number, in canonical form.
+    /// The number, as it is sent and recorded.
     #[serde(index = 3)]
     pub called: String,
     /// Trunks whose rate windows count it, each once for a call.
@@ -68,12 +69,20 @@ pub struct Forwarded {
     /// The number's routing number, if it was looked up and is ported. Since version 14.
     #[serde(index = 60, skip_serializing_if = "Option::is_none")]
     pub routing_number: Option<Box<str>>,
+    /// How it is rated, if not by its number alone. Since version 15.
+    #[serde(index = 61, skip_serializing_if = "Option::is_none")]
+    pub rating: Option<Box<Rating>>,
 }
 
 impl Forwarded {
     /// The number by which the leg is rated.
     pub fn rated_number(&self) -> &str {
         self.routing_number.as_deref().unwrap_or(&self.called)
+    }
+
+    /// The canonical form of that number, if it differs.
+    pub fn canonical(&self) -> Option<&str> {
+        self.rating.as_ref()?.canonical()
     }
 }
 
@@ -264,11 +273,11 @@ fn is_private(host: &Host) -> bool {
 /// The targets of a call that `trunk` forwards. The call that was redirected keeps what it holds, and each holds besides
 /// what a call of that trunk to there would.
 fn forwarded(from: &Target, trunk: &Name, plan: Plan, hops: u8) -> Vec<Target> {
-    let Plan { called, tenant, slots, windows, targets, emergency, .. } = plan;
+    let Plan { called, tenant, slots, windows, targets, emergency, rating, .. } = plan;
     let (slots, windows) = if emergency { (Vec::new(), Vec::new()) } else { (slots, windows) };
     let is_new = |slot: &Slot| !from.slots.contains(slot);
     let held: Vec<Slot> = from.slots.iter().cloned().chain(slots.into_iter().filter(is_new)).collect();
-    let forwarded = Forwarded { trunk: trunk.clone(), tenant, called, windows, routing_number: None };
+    let forwarded = Forwarded { trunk: trunk.clone(), tenant, called, windows, routing_number: None, rating };
 
     let onward = targets.into_iter().map(|target| {
         let own = target.slots.into_iter().filter(|slot| !emergency && !held.contains(slot));
@@ -453,6 +462,7 @@ mod tests {
             windows: vec![Name::new("mobile").unwrap()],
             targets: vec![target],
             emergency: false,
+            rating: None,
             max_duration: std::time::Duration::ZERO,
         }
     }

@@ -207,6 +207,11 @@ impl Resource {
             }),
             Resource::Number(it) if version < 14 && it.trunk.is_none() => Some("no trunk".to_owned()),
             Resource::Number(it) => it.key_newer_than(version),
+            Resource::Flow(flow)
+                if version < 15 && flow.steps.iter().any(|step| Step::max_length(step).is_some()) =>
+            {
+                Some("queue.max_length".to_owned())
+            }
             Resource::Flow(it) => it.key_newer_than(version),
             Resource::Tariff(it) => it
                 .key_newer_than(version)
@@ -326,6 +331,8 @@ settings! {
         41 spending_alert: Option<Money> = None, Any, since 14;
         /// For that alert, the last hour must also cost this many times its usual dearest hour of a day. 0: it need not.
         42 spending_factor: u32 = 3, Within(0, 1_000), since 14;
+        /// The `country` of those of its trunks that have none.
+        8 country: Option<String> = None, Text(TextKind::Country), since 15;
     }
 }
 
@@ -455,6 +462,9 @@ settings! {
         /// that generates no ringback on 183. `t38-9600`: T.38 fax is negotiated with 9,600 bit/s at most, and with
         /// redundancy.
         8 quirks: Vec<String> = Vec::new(), Text(TextKind::Quirk);
+        /// The ISO 3166 code of the country in which its users dial. Its [emergency numbers](../connect/emergency-calls.md),
+        /// public short numbers and [national forms](../connect/dialling.md) then apply. None: that of its tenant.
+        14 country: Option<String> = None, Text(TextKind::Country), since 15;
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.
@@ -613,9 +623,9 @@ pub enum FlowValue {
 settings! {
     /// Emergency numbers. No limit and no rule refuses them.
     Emergency {
-        /// Numbers and service URNs.
+        /// Numbers and service URNs, beside 112, 911 and those of a trunk's `country`.
         1 numbers: Vec<String> = Vec::new(), Text(TextKind::Emergency);
-        /// The gateways for emergency calls, in order.
+        /// The gateways for emergency calls, in order. None: those that the routes give.
         2 gateways: Vec<Name> = Vec::new(), Any;
     }
 }

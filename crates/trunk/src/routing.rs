@@ -7,12 +7,13 @@ use machine::WallTime;
 use smallvec::SmallVec;
 
 use crate::bindings::{Bindings, NoBindings};
-use crate::carriers::Carried;
-use crate::country::{calling_code, has_possible_length};
+use crate::carriers::{Carried, Routed};
+use crate::country::has_possible_length;
 use crate::delivery::Expansion;
+use crate::dial_plan::{Called, DialPlan, NumberKind};
 use crate::dialled::Dialled;
 use crate::name::Name;
-use crate::number::{canonical, clipped, escape};
+use crate::number::{clipped, escape, in_format};
 use crate::order::Order;
 use crate::outgoing::{Gate, Via};
 use crate::party::{Direction, Party, Scope, Side, Slot};
@@ -21,7 +22,7 @@ use crate::rating::{Charged, Rated};
 use crate::reject::{NumberField, Reject};
 use crate::resource::{Gateway, Number, Trunk};
 use crate::resources::Resources;
-use crate::settings::{Identity, NumberFormat};
+use crate::settings::{Delivery, Identity, NumberFormat};
 use crate::target::{Host, SipTarget};
 
 impl Resources {
@@ -36,7 +37,9 @@ impl Resources {
     pub fn plan_with(&self, party: &Party, called: &str, routing: Routing<'_>) -> Result<Plan, Reject> {
         match party {
             Party::Trunk { name, .. } => match self.trunks.get(name) {
-                Some(trunk) => self.plan_from_trunk(party, trunk, called, routing),
+                Some(trunk) => {
+                    self.plan_from_trunk(party, trunk, called, &self.gate().classify(trunk, called)?, routing)
+                }
                 None => Err(Reject::NotIdentified),
             },
             Party::Gateway { name } => match self.gateways.get(name) {
@@ -52,19 +55,21 @@ impl Resources {
         &self,
         trunk: &Name,
         from: &Party,
-        called: &str,
+        written: &str,
         routing: Routing<'_>,
     ) -> Result<Plan, Reject> {
         let party = Party::Trunk { name: trunk.clone(), account: None };
-        let mut plan = self.plan_with(&party, called, routing)?;
         let forwarder = self.trunks.get(trunk).ok_or(Reject::NotIdentified)?;
+        let called = self.gate().classify(forwarder, written)?;
+        let mut plan = self.plan_from_trunk(&party, forwarder, written, &called, routing)?;
         if from.trunk() == Some(trunk) && forwarder.limits.hairpin < 2 {
             plan.slots.clear();
         }
         // The redirect server chooses the number, so a carrier gets the call only if it has a price.
         let tariff = forwarder.tariff.as_ref().and_then(|name| self.tariffs.get(name));
-        if let Some(tariff) =
-            tariff.filter(|it| !plan.emergency && it.rate(routing.rated(&plan.called)) == Charged::Unknown)
+        if let Some(tariff) = tariff
+            && tariff.rate(routing.leg(&called)) == Charged::Unknown
+            && !self.gate().is_exempt(forwarder, &called, routing)
         {
             plan.targets.retain(|target| target.party.trunk().is_some() || target.forwarded.is_some());
             if plan.targets.is_empty() {
@@ -114,11 +119,12 @@ impl Resources {
 
     /// The trunk of the number that a party calls, if it is one of ours.
     pub fn owner_called(&self, caller: &Party, called: &str) -> Option<Party> {
-        let identity = match caller {
-            Party::Trunk { name, .. } => &self.trunks.get(name)?.identity,
-            Party::Gateway { name } => &self.gateways.get(name)?.identity,
+        let number = match caller {
+            Party::Trunk { name, .. } => {
+                DialPlan::new(self, self.trunks.get(name)?).target(called).hosted(self)?.0
+            }
+            Party::Gateway { name } => self.number(&self.gateways.get(name)?.identity.number(called))?,
         };
-        let number = self.number(&identity.number(called))?;
         Some(Party::Trunk { name: number.trunk.clone()?, account: None })
     }
 
@@ -149,6 +155,7 @@ impl Resources {
             windows: owner.limits.count_incoming.then(|| owner.name.clone()).into_iter().collect(),
             targets: self.delivered(party, number, &e164, owner, routing)?,
             emergency: false,
+            rating: None,
             max_duration: owner.delivery.max_duration,
         })
     }
@@ -157,76 +164,74 @@ impl Resources {
         &self,
         party: &Party,
         trunk: &Trunk,
-        called: &str,
+        written: &str,
+        called: &Called,
         routing: Routing<'_>,
     ) -> Result<Plan, Reject> {
         let mut plan = Plan {
-            called: String::new(),
+            called: called.number.clone(),
             direction: Direction::Out,
             tenant: trunk.tenant.clone(),
             slots: vec![Slot { scope: Scope::Trunk(trunk.name.clone()), side: Side::Ingress }],
             windows: vec![trunk.name.clone()],
             targets: Vec::new(),
-            emergency: false,
+            emergency: called.kind == NumberKind::Emergency,
             max_duration: trunk.delivery.max_duration,
+            rating: None,
         };
-        // Emergency calls come before every rule, number form included (I-27).
-        if let Some(help) = self.emergency_number(&Dialled::read(called)) {
-            plan.targets = self.emergency_targets(&help, routing);
-            plan.called = help;
-            plan.emergency = true;
-            return if plan.targets.is_empty() {
-                Err(Reject::NoTarget { called: plan.called })
-            } else {
-                Ok(plan)
+        if plan.emergency {
+            plan.max_duration = plan.max_duration.max(Delivery::default().max_duration);
+        }
+        let hosted = called.hosted(self);
+        let Some((number, form)) = hosted.or_else(|| self.queue(trunk, called)) else {
+            self.check_length(trunk, written, called)?;
+            plan.targets =
+                self.gate().outgoing(trunk, called, Via::Routes, routing)?.into_targets(usize::MAX);
+            plan.rating = self.gate().rating(trunk, called, routing);
+            return match (plan.targets.is_empty(), plan.emergency) {
+                (false, _) => Ok(plan),
+                (true, true) => Err(Reject::NoTarget { called: plan.called }),
+                (true, false) => {
+                    Err(Reject::UnknownNumber { called: plan.called, unmatched: trunk.delivery.unmatched })
+                }
             };
-        }
-        self.suspensions().check(trunk)?;
-        plan.called = match number_called(called, &trunk.identity) {
-            // A queue's name need not have the form of a number.
-            Err(_) if trunk.destinations.is_fallout(called) => called.to_owned(),
-            number => number?,
         };
-        let own = self.number(&plan.called);
-        match own.or_else(|| self.queue(trunk, &plan.called)) {
-            Some(number) => {
-                let e164 = if own.is_some() { number.as_called(&plan.called) } else { number.e164.clone() };
-                let owner = self.owner(number, &e164)?;
-                if owner.name != trunk.name {
-                    trunk.destinations.check(&e164, trunk.identity.number_format)?;
-                    self.gate().check_hosted(trunk, owner, &e164)?;
-                    plan.windows.extend(owner.limits.count_incoming.then(|| owner.name.clone()));
-                }
-                let mut expansion = Expansion::new(self, party, routing);
-                if own.is_some() {
-                    plan.called = e164.to_string();
-                    expansion.add_number(number, &e164, owner, false);
-                } else {
-                    expansion.add_number_as(number, &e164, owner, &escape(&plan.called), false);
-                }
-                plan.targets = expansion.finish(&plan.called)?;
-            }
-            None => {
-                self.check_length(trunk, called, &plan.called)?;
-                plan.targets =
-                    self.gate().outgoing(trunk, &plan.called, Via::Routes, routing)?.into_targets(usize::MAX);
-                if plan.targets.is_empty() {
-                    let unmatched = trunk.delivery.unmatched;
-                    return Err(Reject::UnknownNumber { called: plan.called, unmatched });
-                }
-            }
+        let e164 = number.as_called(form);
+        let owner = self.owner(number, &e164)?;
+        if owner.name != trunk.name {
+            let called = Called { canonical: Some(e164.to_string()), ..called.clone() };
+            trunk.destinations.check(&called)?;
+            self.gate().check_hosted(trunk, owner, &called)?;
+            plan.windows.extend(owner.limits.count_incoming.then(|| owner.name.clone()));
         }
+        let mut expansion = Expansion::new(self, party, routing);
+        if hosted.is_some() {
+            plan.called = e164.to_string();
+            expansion.add_number(number, &e164, owner, false);
+        } else {
+            expansion.add_number_as(number, &e164, owner, &escape(&plan.called), false);
+        }
+        plan.targets = expansion.finish(&plan.called)?;
         Ok(plan)
     }
 
     /// The number of the queue that a fallout number of a trunk stands for: the first of its list that its tenant has.
-    fn queue(&self, trunk: &Trunk, called: &str) -> Option<&Arc<Number>> {
-        let rules = Some(&trunk.destinations).filter(|rules| rules.is_fallout(called))?;
-        rules.fallout.iter().filter_map(|it| self.number(it)).find(|number| self.is_customers(trunk, number))
+    fn queue(&self, trunk: &Trunk, called: &Called) -> Option<(&Arc<Number>, &str)> {
+        let rules = &trunk.destinations;
+        if called.kind == NumberKind::Emergency || !called.forms().any(|form| rules.is_fallout(form)) {
+            return None;
+        }
+        let mut numbers = rules.fallout.iter().filter_map(|listed| self.number(listed));
+        let number = numbers.find(|number| self.is_customers(trunk, number))?;
+        Some((number, &number.e164))
     }
 
     /// Refuses an international number of others that has no length of its country, where the trunk must dial E.164.
-    pub(crate) fn check_length(&self, trunk: &Trunk, written: &str, called: &str) -> Result<(), Reject> {
+    pub(crate) fn check_length(&self, trunk: &Trunk, written: &str, called: &Called) -> Result<(), Reject> {
+        if called.kind != NumberKind::Public {
+            return Ok(());
+        }
+        let called = &called.number;
         let is_exempt = || self.number(called).is_some() || trunk.destinations.is_fallout(called);
         let fits = || {
             has_possible_length(
@@ -260,92 +265,17 @@ impl Resources {
         expansion.finish(e164)
     }
 
-    /// The gateways for a tenant's call to a number, in the order tried. The same draw gives the same order.
-    pub fn carriers<'a>(
-        &'a self,
+    /// The gateways for a tenant's call, in the order tried.
+    pub(crate) fn carriers_of(
+        &self,
         tenant: Option<&Name>,
-        called: &'a str,
-        routing: Routing<'a>,
-    ) -> Vec<Carried<'a>> {
-        self.carriers_of(tenant, called, false, routing)
-    }
-
-    pub(crate) fn carriers_of<'a>(
-        &'a self,
-        tenant: Option<&Name>,
-        called: &'a str,
-        is_fallout: bool,
-        routing: Routing<'a>,
-    ) -> Vec<Carried<'a>> {
-        self.index
-            .carriers
-            .as_ref()
-            .map(|it| it.carry(tenant, routing.rated(called), is_fallout, self, &mut Draws(routing.draw)))
-            .unwrap_or_default()
-    }
-
-    /// Whether a call to this user, or service URN, is an emergency call, however it is written.
-    pub fn is_emergency(&self, called: &str) -> bool {
-        self.emergency.is_some() && self.emergency_number(&Dialled::read(called)).is_some()
-    }
-
-    /// The same before the caller is known: the user may begin with a tech prefix.
-    pub fn may_be_emergency(&self, called: &str) -> bool {
-        let stripped = crate::number::tech_prefix(called).and_then(|(_, bytes)| called.get(bytes..));
-        self.is_emergency(called) || stripped.is_some_and(|called| self.is_emergency(called))
-    }
-
-    /// The listed number or the service URN to send to an emergency gateway; `None` for any other call.
-    fn emergency_number(&self, dialled: &Dialled<'_>) -> Option<String> {
-        let numbers = &self.emergency.as_ref()?.numbers;
-        match dialled {
-            Dialled::Number { digits, .. } => numbers.iter().find(|number| is_help(digits, number)).cloned(),
-            Dialled::Service(urn) if numbers.iter().any(|service| is_service(urn, service)) => {
-                Some(urn.clone())
-            }
-            // If the list has numbers only, assume that the carriers accept numbers only.
-            Dialled::Service(urn) if is_service(urn, SOS) => {
-                numbers.iter().find(|number| !number.starts_with("urn:")).cloned()
-            }
-            Dialled::Service(_) | Dialled::Name(_) | Dialled::Nonsense => None,
-        }
-    }
-
-    /// Targets of an emergency call.
-    fn emergency_targets(&self, called: &str, routing: Routing<'_>) -> Vec<Target> {
-        let urn = called.starts_with("urn:").then_some(called);
-        let user = escape(called);
-        let mut targets = Order::default();
-        let listed = self.emergency.iter().flat_map(|emergency| &emergency.gateways);
-        for gateway in listed.filter_map(|name| self.gateways.get(name)) {
-            push_gateway(&mut targets, gateway, &user, urn, routing);
-        }
-        targets.into_targets(usize::MAX)
+        routed: Routed<'_>,
+        draw: u64,
+    ) -> Vec<Carried<'_>> {
+        let carriers = self.index.carriers.as_ref();
+        carriers.map(|carriers| carriers.carry(tenant, routed, self, &mut Draws(draw))).unwrap_or_default()
     }
 }
-
-/// The generic emergency service (RFC 5031 §4.2).
-const SOS: &str = "urn:service:sos";
-
-/// Whether a service is this one, or a kind of it: `urn:service:sos.fire` is one of `urn:service:sos` (RFC 5031 §4.2).
-fn is_service(urn: &str, service: &str) -> bool {
-    let head = urn.get(..service.len()).filter(|head| head.eq_ignore_ascii_case(service));
-    head.is_some_and(|head| matches!(urn.as_bytes().get(head.len()), None | Some(b'.')))
-}
-
-/// Whether digits mean an emergency number: alone, with the `#` that ends dialling, or behind a plus or a country's code.
-/// No number is as short as +31 112, so that it can be no other.
-fn is_help(digits: &str, number: &str) -> bool {
-    let digits = digits.strip_suffix('#').unwrap_or(digits);
-    if digits == number {
-        return true;
-    }
-    let code = digits.strip_prefix('+').and_then(|global| global.strip_suffix(number));
-    code.is_some_and(|code| code.is_empty() || (digits.len() <= SHORT_MAX && calling_code(code).is_some()))
-}
-
-/// The longest text of a plus and digits that is no international number.
-const SHORT_MAX: usize = 7;
 
 /// The inputs of a plan other than the resources.
 #[derive(Clone, Copy, Debug)]
@@ -377,6 +307,13 @@ impl<'a> Routing<'a> {
     pub const fn rated(self, called: &'a str) -> Rated<'a> {
         Rated::outgoing(called, self.caller, self.now)
     }
+
+    /// A leg to a carrier, as routes and tariffs see it. A routing number takes the place of a ported number.
+    pub fn leg(self, called: &'a Called) -> Rated<'a> {
+        let to = self.lookups.routing_number(&called.number).unwrap_or(&called.number);
+        let canonical = self.lookups.canonical_routing_number(&called.number).or(called.canonical.as_deref());
+        Rated { canonical: canonical.filter(|canonical| *canonical != to), ..self.rated(to) }
+    }
 }
 
 /// The called number in the form that its caller's identity policy demands, or 484.
@@ -388,7 +325,7 @@ pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<String
         Dialled::Number { .. } | Dialled::Name(_) => {}
     }
     let format = identity.number_format;
-    canonical(&dialled.value(&identity.dial_prefixes), format)
+    in_format(&dialled.value(&identity.dial_prefixes), format)
         .map(|number| number.into_owned())
         .ok_or(Reject::NumberForm { field: NumberField::RequestUri, format })
 }

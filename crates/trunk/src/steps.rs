@@ -49,7 +49,9 @@ pub struct Queue {
     pub retry: Duration,
     /// The longest wait.
     pub max_wait: Duration,
-    /// The targets after that; absent: the next step follows.
+    /// The most callers; further ones overflow at once.
+    pub max_length: Option<u32>,
+    /// The targets of a caller that overflows; absent: the next step follows.
     pub overflow: Option<Connect>,
 }
 
@@ -140,6 +142,14 @@ impl Step {
         steps.iter().any(|step| matches!(step, FlowValue::Table(entries) if entries.iter().any(|(name, _)| name == "queue")))
     }
 
+    /// The `max_length` of a step, if it is a queue that has one.
+    pub fn max_length(step: &FlowValue) -> Option<u32> {
+        match Step::read(step) {
+            Ok(Step::Queue(queue)) => queue.max_length,
+            _ => None,
+        }
+    }
+
     /// Every prompt that the step plays, with the keys that lead to it.
     pub fn prompts(&self) -> Vec<(&'static [&'static str], &String)> {
         match self {
@@ -203,8 +213,16 @@ fn queue(value: &FlowValue) -> Result<Queue, StepError> {
     };
     let [every, retry, max_wait] = [30, 5, 600].map(Duration::from_secs);
     let agents = Connect { targets: Vec::new(), ring: None };
-    let mut queue =
-        Queue { connect: agents, music: None, announce: None, every, retry, max_wait, overflow: None };
+    let mut queue = Queue {
+        connect: agents,
+        music: None,
+        announce: None,
+        every,
+        retry,
+        max_wait,
+        max_length: None,
+        overflow: None,
+    };
     for (key, value) in entries {
         let at = ["queue", key.as_str()];
         match key.as_str() {
@@ -215,10 +233,20 @@ fn queue(value: &FlowValue) -> Result<Queue, StepError> {
             "every" => queue.every = time(&at, value)?.max(Duration::from_secs(1)),
             "retry" => queue.retry = time(&at, value)?,
             "max_wait" => queue.max_wait = time(&at, value)?,
+            "max_length" => queue.max_length = Some(length(&at, value)?),
             "overflow" => queue.overflow = Some(connect(&at, value)?),
             _ => {
-                let known =
-                    ["targets", "ring", "music", "announce", "every", "retry", "max_wait", "overflow"];
+                let known = [
+                    "targets",
+                    "ring",
+                    "music",
+                    "announce",
+                    "every",
+                    "retry",
+                    "max_wait",
+                    "max_length",
+                    "overflow",
+                ];
                 return Err(unknown(&["queue"], key, &known));
             }
         }
@@ -227,6 +255,13 @@ fn queue(value: &FlowValue) -> Result<Queue, StepError> {
         Err(wrong(&["queue"], "a queue needs `targets`", hint))
     } else {
         Ok(queue)
+    }
+}
+
+fn length(at: &[&str], value: &FlowValue) -> Result<u32, StepError> {
+    match value {
+        FlowValue::Number(length @ 1..) => Ok(u32::try_from(*length).unwrap_or(u32::MAX)),
+        _ => Err(wrong(at, "`max_length` takes a number of callers", "1 or more")),
     }
 }
 

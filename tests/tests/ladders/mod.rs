@@ -3,6 +3,7 @@
 mod bindings;
 mod caller_name;
 mod carrier_registration;
+mod dialling;
 mod dns;
 mod instructions;
 mod media;
@@ -13,6 +14,7 @@ mod portability;
 mod prepaid;
 mod providers;
 mod quality;
+mod reserves;
 mod slow_hook;
 mod suspension;
 mod t30_stir;

@@ -146,9 +146,11 @@ impl Ledger<'_> {
             Arc::make_mut(&mut summary).key.dialog = u128::from(call.0);
         }
         if let Some(trunk) = summary.billed_on() {
+            let (to, canonical) = summary.called();
             let rated = Rated {
+                canonical,
                 direction: summary.direction,
-                ..Rated::outgoing(&summary.to, "", summary.started_at)
+                ..Rated::outgoing(to, "", summary.started_at)
             };
             state.balances.reserve_late(call, trunk, rated, &state.resources);
         }

@@ -75,7 +75,7 @@ impl Walk<'_> {
                 let bound = self.node.cluster().read(|state| state.bindings_of(&owner.name, *account));
                 self.found.extend(bound.iter().filter_map(|it| it.place.asked_at()));
             }
-            TargetSpec::Number(called) => self.follow_number(owner, &owner.identity.number(called)),
+            TargetSpec::Number(called) => self.follow_number(owner, called),
             TargetSpec::Trunk { name, .. } => {
                 resources
                     .trunks
@@ -106,7 +106,8 @@ impl Walk<'_> {
 
     fn follow_number(&mut self, owner: &Trunk, called: &str) {
         let resources = self.resources;
-        match resources.number(called).and_then(|number| Some((number, resources.trunk_of(number)?))) {
+        let called = &trunk::DialPlan::new(resources, owner).target(called);
+        match called.hosted(resources).and_then(|(number, _)| Some((number, resources.trunk_of(number)?))) {
             Some((number, trunk)) => {
                 self.follow_all(
                     trunk,
@@ -115,11 +116,8 @@ impl Walk<'_> {
                 self.follow_all(trunk, &trunk.delivery.failover);
             }
             None => resources
-                .carriers(
-                    owner.tenant.as_ref(),
-                    called,
-                    trunk::Routing::new(0, &trunk::NoBindings, self.node.wall()),
-                )
+                .gate()
+                .carriers(owner, called, trunk::Routing::new(0, &trunk::NoBindings, self.node.wall()))
                 .iter()
                 .for_each(|it| self.add_gateway(it.gateway)),
         }

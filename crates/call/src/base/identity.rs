@@ -130,7 +130,7 @@ impl Identity {
 
     /// The port ranges of the parties that the call was set up between.
     pub fn ranges(&self) -> Ranges {
-        ranges(self.resources(), &self.party, self.callee.as_ref())
+        ranges(self.resources(), &self.party, self.callee.as_ref(), self.is_emergency)
     }
 
     /// The number of the next attempt.

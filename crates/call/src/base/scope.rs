@@ -69,6 +69,8 @@ pub(crate) enum Waiting {
     Transfer(Option<Box<(OwnedMessage, Flow)>>),
     /// No target of the IVR answered.
     Ivr,
+    /// A place in a queue, which may be full.
+    Queue,
     /// A change of the services.
     Services,
     End,

@@ -292,6 +292,14 @@ impl Call {
         self.cx.is_answered() && self.invitation.is_none() && is_plain && self.dialogs.is_idle()
     }
 
+    /// The trunk in whose flow, queue or voice bot the caller is.
+    pub fn waits_for(&self) -> Option<&trunk::Name> {
+        if self.cx.is_over() {
+            return None;
+        }
+        Some(self.application.as_ref()?.owner())
+    }
+
     /// Whether the call is answered and waits for no commit.
     pub fn is_settled(&self) -> bool {
         self.cx.is_answered() && self.cx.waiting().next().is_none()
@@ -330,7 +338,10 @@ impl Call {
                 self.leave_attempt();
                 self.run(|it| it.go_on());
             }
-            Waiting::Ivr => {}
+            Waiting::Queue if matches!(outcome, Outcome::Limited(_)) => {
+                self.run(|runner| runner.queue_is_full())
+            }
+            Waiting::Ivr | Waiting::Queue => {}
             Waiting::Transfer(invite) => self.transferring().applied(invite, outcome == Outcome::Replayed),
             Waiting::End => self.ended(),
         }

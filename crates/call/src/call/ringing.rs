@@ -134,6 +134,15 @@ impl Call {
     /// Starts the IVR flow or the voice bot that is the granted target.
     fn begin_application(&mut self) {
         let Call { cx, dialogs, application, dialer: Some(dialer), .. } = self else { return };
+        // No channel limit bounds such callers. A bot that a flow calls has passed this check with its flow.
+        if let Some(target) = dialer.target()
+            && target.slots.is_empty()
+            && (application.is_none() || target.flow().is_some())
+            && !cx.context().bindings.has_waiting_room(target.party.name())
+        {
+            cx.note("waiting-share-used");
+            return self.attempt_failed(503, None);
+        }
         let Some(begun) = Application::begin(cx, dialer, application.as_deref()) else {
             return self.attempt_failed(503, None);
         };

@@ -16,7 +16,7 @@ use crate::wire::address::{ANONYMOUS, Addresses, push_user};
 use crate::wire::challenge::AccountAt;
 use crate::wire::context::settings;
 use crate::wire::description::finish;
-use crate::wire::history::History;
+use crate::wire::history::{History, Sender};
 use crate::wire::next_hop::routes;
 use crate::wire::passage::{asks, may_hear};
 use crate::wire::shown::Shown;
@@ -216,9 +216,9 @@ impl<'a> NewInvite<'a> {
         let (admit, invite, target) = (self.admit, self.invite, self.leg.target);
         let passage = self.identity.passage(invite, Side::Egress);
         let history = self.callee.and_then(|callee| {
-            let (parties, own) =
-                ((self.identity.settings(Side::Ingress), callee), target.forwards.as_deref());
-            History::of(invite, parties, own.unwrap_or_default(), (self.is_carrier, &passage))
+            let sender = Sender::new(self.identity.resources(), self.identity.party_of(Side::Ingress));
+            let own = target.forwards.as_deref().unwrap_or_default();
+            History::of(invite, (sender, callee), own, (self.is_carrier, &passage))
         });
         let wanted = target.redirected.as_ref().map_or(&[][..], |redirected| &redirected.headers);
         let looked_up = target.headers.as_deref().unwrap_or_default();

@@ -69,7 +69,7 @@ impl Runner<'_> {
         scopes.dedup();
         state.queue = Some(Box::new(QueuePlace { scopes, since: ClusterTime(0) }));
         if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
-            self.record(Waiting::Lazy);
+            self.record(Waiting::Queue);
         }
         if self.app.wait.as_ref().is_some_and(|it| it.is_silent) {
             self.play_music();
@@ -106,17 +106,29 @@ impl Runner<'_> {
         self.dial(targets, connect.ring)
     }
 
+    /// The queue has refused the caller a place.
+    pub fn queue_is_full(&mut self) -> Option<Next> {
+        self.waiting()?;
+        self.cx.note("queue-full");
+        self.overflow()
+    }
+
+    /// Takes the caller to the queue's `overflow`, or to the next step.
+    fn overflow(&mut self) -> Option<Next> {
+        let overflow = self.waiting()?.queue.as_ref()?.overflow.clone();
+        self.cx.note("queue-overflow");
+        let act = self.app.ivr.leave_queue(overflow);
+        self.record(Waiting::Lazy);
+        self.perform(act)
+    }
+
     /// Plays the announcement that is due, or ends a wait that is too long.
     pub(super) fn tend_queue(&mut self) -> Option<Next> {
         let (now, is_worn) = (self.cx.now(), self.cx.attempts() >= ATTEMPTS_MAX);
         let wait = self.waiting()?;
         let queue = wait.queue.as_ref()?;
         if is_worn || wait.ends_at().is_some_and(|at| now >= at) {
-            let overflow = queue.overflow.clone();
-            self.cx.note("queue-overflow");
-            let act = self.app.ivr.leave_queue(overflow);
-            self.record(Waiting::Lazy);
-            return self.perform(act);
+            return self.overflow();
         }
         if wait.announce_at.is_some_and(|at| now >= at) {
             wait.announce_at = Some(now + queue.every);

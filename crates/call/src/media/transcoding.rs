@@ -107,9 +107,13 @@ impl Media {
         self.refusals != refusals
     }
 
-    /// Whether the node has room for a call that needs G.722 or Opus. A call that it has taken over is never refused.
+    /// Whether the node has room for a call that needs G.722 or Opus. An emergency call, or a call that it has taken
+    /// over, is never refused.
     fn has_capacity(&self, identity: &Identity) -> bool {
-        self.resumed || self.is_costly || identity.context().bindings.has_codec_capacity()
+        self.resumed
+            || self.is_costly
+            || identity.is_emergency()
+            || identity.context().bindings.has_codec_capacity()
     }
 
     /// Takes the call's part of that budget, if there is room.

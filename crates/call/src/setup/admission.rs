@@ -9,7 +9,7 @@ use machine::WallTime;
 use record::{Admit, Change, Facts, InviteKey, Link, Ports, Side};
 use sip::{Message, Name as Header, NameAddr};
 use trunk::settings::Settings;
-use trunk::{Caller, Gateway, Given, Lookups, Name, Party, Plan, Received, Resources, Routing};
+use trunk::{Caller, DialPlan, Gateway, Given, Lookups, Name, Party, Plan, Received, Resources, Routing};
 
 use crate::base::identity::session_policy;
 use crate::base::io::{Arrival, TakePorts};
@@ -43,6 +43,8 @@ pub(crate) struct Refused {
 
 /// The largest INVITE that is stored; larger ones get 513.
 const INVITE_MAX: usize = 8192;
+/// The same for an emergency call, which may carry the caller's location (RFC 6442).
+const EMERGENCY_INVITE_MAX: usize = 32_768;
 
 /// Applies policy to a new INVITE.
 pub(crate) fn screen(
@@ -115,7 +117,7 @@ fn examine(
 ) -> Result<Examined, Answer> {
     let resources = &context.resources;
     let settings = settings(resources, &arrival.party);
-    let is_too_large = message.length() > INVITE_MAX;
+    let is_too_large = is_too_large(message, arrival, resources);
     let ruled =
         header_rules::received(settings.filter(|_| !is_too_large && !arrival.flow.is_internal()), message);
     let ruled = ruled.as_ref().map(sip::OwnedMessage::view);
@@ -142,9 +144,8 @@ fn examine(
     let mut plan = plan.map_err(|reject| reject::policy(&reject))?;
     let written = portability::apply(lookups, &called, &plan, facts);
     number_parameters::pass_called(resources, &arrival.party, &written, &mut plan);
-    if facts.to != plan.called {
-        facts.to.clone_from(&plan.called);
-    }
+    facts.to.clone_from(&plan.called);
+    facts.rating = plan.rating.take();
     let mut caller = match &voucher {
         Some(voucher) if voucher.shows_transferee && !plan.emergency => {
             with_identities(message, |received| resources.caller_from_gateway(&Default::default(), received))
@@ -173,8 +174,23 @@ fn examine(
     check_session(message, settings.filter(|_| voucher.is_none()))?;
     let streams = streams(message, arrival, &plan, context)?;
     facts.warnings.extend(region::keep_to(context, &arrival.party, &mut plan, streams > 0)?);
-    let ranges = ranges(resources, &arrival.party, plan.targets.first().map(|target| &target.party));
+    let ranges =
+        ranges(resources, &arrival.party, plan.targets.first().map(|target| &target.party), plan.emergency);
     Ok(Examined { plan, caller, streams, ranges })
+}
+
+fn is_too_large(message: &Message<'_>, arrival: &Arrival, resources: &Resources) -> bool {
+    match message.length() {
+        length if length <= INVITE_MAX => false,
+        length => {
+            length > EMERGENCY_INVITE_MAX || !is_emergency(message, &arrival.party, arrival.strip, resources)
+        }
+    }
+}
+
+/// Whether an authenticated party's INVITE is an emergency call. `strip` is the length of its tech prefix.
+pub fn is_emergency(message: &Message<'_>, party: &Party, strip: usize, resources: &Resources) -> bool {
+    party.trunk().is_some_and(|trunk| DialPlan::is_emergency(resources, trunk, &called_user(message, strip)))
 }
 
 /// A call that the cluster makes for a trunk is charged to that trunk's number.
@@ -240,8 +256,10 @@ fn caller(
     let resources = &context.resources;
     let settings = settings.ok_or(trunk::Reject::NotIdentified)?;
     with_identities(message, |received| match &arrival.party {
-        _ if plan.emergency => Ok(resources.caller_in_emergency(&settings.identity, received)),
         Party::Trunk { name, .. } => match resources.trunks.get(name).zip(plan.targets.first()) {
+            Some((trunk, _)) if plan.emergency => {
+                Ok(DialPlan::new(resources, trunk).emergency_caller(&plan.called, received))
+            }
             Some((trunk, first)) => {
                 resources.caller_towards(trunk, received, &first.party, &*context.bindings)
             }

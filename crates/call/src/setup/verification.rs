@@ -51,7 +51,7 @@ impl Inquiry {
         let message = arrival.invite.view();
         let called = called_number(&message, party, arrival.strip, resources);
         let called = identity.number(&called);
-        if resources.is_emergency(&called) {
+        if trunk::DialPlan::may_be_emergency(resources, &called) {
             return None;
         }
         let caller = with_identities(&message, |received| resources.caller_from_gateway(identity, received));

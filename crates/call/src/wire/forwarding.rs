@@ -28,7 +28,8 @@ impl Redirection<'_> {
     }
 
     fn forwards(&self, target: &Target) -> Vec<Forward> {
-        let named = history::read(self.response, Some(self.settings)).pop().map(|it| it.forward);
+        let sender = history::Sender::new(self.resources, Some(&self.from.party));
+        let named = history::read(self.response, sender).pop().map(|it| it.forward);
         let trunk = self.settings.redirect.reauthorize_as.as_ref().or(self.from.party.trunk());
         let is_forwarded = target.redirected.as_ref().is_some_and(|it| it.reauthorized);
         // A trusted Contact is another server of the same party, which gets back what it has named.

@@ -5,9 +5,10 @@ use std::str;
 
 use sip::{Message, Name, NameAddr, Uri, Writer, decode};
 use trunk::settings::{Forwarding, Identity, Outbound, Settings};
-use trunk::{Forward, NumberIn};
+use trunk::{DialPlan, Forward, NumberIn, Party, Resources};
 
 use crate::wire::address::{ANONYMOUS, Addresses};
+use crate::wire::context::settings;
 use crate::wire::passage::{Passage, asks, may_hear};
 use crate::wire::user::named;
 
@@ -19,38 +20,67 @@ pub(crate) struct Entry {
     host: Option<String>,
     /// Diversion's parameters other than `reason`, each behind its semicolon.
     parameters: String,
+    /// Whether the number was written in another form than its canonical one.
+    is_converted: bool,
+}
+
+/// The party that has sent a message, whose dial plan applies to its numbers.
+#[derive(Clone, Copy)]
+pub(crate) struct Sender<'a> {
+    settings: Option<&'a Settings>,
+    dial_plan: Option<DialPlan<'a>>,
+}
+
+impl<'a> Sender<'a> {
+    /// `party` is `None` for the cluster itself.
+    pub fn new(resources: &'a Resources, party: Option<&Party>) -> Sender<'a> {
+        let trunk = party.and_then(|party| resources.trunks.get(party.trunk()?));
+        Sender {
+            settings: party.and_then(|party| settings(resources, party)),
+            dial_plan: trunk.map(|trunk| DialPlan::new(resources, trunk)),
+        }
+    }
+
+    /// The canonical number of an address, or its name.
+    fn number(self, address: &NameAddr<'_>) -> String {
+        let written = named(address);
+        let number = match self.settings {
+            Some(settings) => settings.identity.number(&written),
+            None => Identity::default().number(&written),
+        };
+        self.dial_plan.and_then(|plan| plan.canonical(&number)).unwrap_or_else(|| number.into_owned())
+    }
 }
 
 /// The forwarders that a message of a party names, oldest first. Diversion counts if it has both fields.
-pub(crate) fn read(message: &Message<'_>, from: Option<&Settings>) -> Vec<Entry> {
-    let usual = Identity::default();
-    let identity = from.map_or(&usual, |it| &it.identity);
+pub(crate) fn read(message: &Message<'_>, from: Sender<'_>) -> Vec<Entry> {
     let all = |name: Name| {
-        let is_heard = may_hear(from, name.as_str());
+        let is_heard = may_hear(from.settings, name.as_str());
         message.addresses(name).filter_map(Result::ok).filter(move |_| is_heard).take(READ_MAX)
     };
-    let mut entries: Vec<Entry> = all(Name::Diversion).filter_map(|it| of_diversion(&it, identity)).collect();
+    let mut entries: Vec<Entry> = all(Name::Diversion).filter_map(|it| of_diversion(&it, from)).collect();
     entries.reverse();
     if entries.is_empty() {
         let history: Vec<NameAddr<'_>> = all(Name::HistoryInfo).collect();
         let is_private = asks(message, &["history"]);
-        let read = |(at, it)| of_history(it, history.get(at + 1), is_private, identity);
+        let read = |(at, it)| of_history(it, history.get(at + 1), is_private, from);
         entries.extend(history.iter().enumerate().filter_map(read));
     }
     entries
 }
 
-fn entry(address: &NameAddr<'_>, reason: &str, private: bool, identity: &Identity) -> Option<Entry> {
-    let number = identity.number(&named(address)).into_owned();
+fn entry(address: &NameAddr<'_>, reason: &str, private: bool, from: Sender<'_>) -> Option<Entry> {
+    let number = from.number(address);
+    let is_converted = number.starts_with('+') && !named(address).starts_with(&number);
     let host = str::from_utf8(address.parse_uri().ok()?.host).ok();
     let host = host.filter(|it| !it.is_empty() && !trunk::is_number(&number)).map(str::to_owned);
     let display = String::from_utf8(address.display_text().into_owned()).ok().filter(|it| !it.is_empty());
     let reason = if is_token(reason) { reason.to_ascii_lowercase() } else { UNKNOWN.to_owned() };
     let forward = Some(Forward { number, reason, private }).filter(|it| !it.number.is_empty())?;
-    Some(Entry { display, host, ..Entry::of(forward) })
+    Some(Entry { display, host, is_converted, ..Entry::of(forward) })
 }
 
-fn of_diversion(address: &NameAddr<'_>, identity: &Identity) -> Option<Entry> {
+fn of_diversion(address: &NameAddr<'_>, from: Sender<'_>) -> Option<Entry> {
     let value = |name: &str| {
         let value = str::from_utf8(address.params.get(name.as_bytes())?).ok()?.trim_matches('"');
         is_token(value).then(|| value.to_ascii_lowercase())
@@ -58,7 +88,7 @@ fn of_diversion(address: &NameAddr<'_>, identity: &Identity) -> Option<Entry> {
     let private = value("privacy").is_some_and(|it| it != "off");
     let kept = ["counter", "limit", "privacy", "screen"].into_iter();
     let parameters = kept.filter_map(|name| Some(format!(";{name}={}", value(name)?))).collect();
-    Some(Entry { parameters, ..entry(address, &value("reason").unwrap_or_default(), private, identity)? })
+    Some(Entry { parameters, ..entry(address, &value("reason").unwrap_or_default(), private, from)? })
 }
 
 /// An entry is a forwarder if the next one has a `cause` (RFC 4458) or another user, or if it has a Reason of its own.
@@ -66,20 +96,18 @@ fn of_history(
     address: &NameAddr<'_>,
     next: Option<&NameAddr<'_>>,
     is_private: bool,
-    identity: &Identity,
+    from: Sender<'_>,
 ) -> Option<Entry> {
     let uri = address.parse_uri().ok()?;
     let embedded = String::from_utf8_lossy(&decode(uri.headers.unwrap_or_default())).to_ascii_lowercase();
     let own_cause = embedded.split_once("reason=sip;cause=").and_then(|(_, rest)| reason_of(rest.get(..3)?));
-    let is_same = |next: &NameAddr<'_>| {
-        next.params.has(b"rc") || identity.number(&named(next)) == identity.number(&named(address))
-    };
+    let is_same = |next: &NameAddr<'_>| next.params.has(b"rc") || from.number(next) == from.number(address);
     let reason = match next.and_then(|next| cause(&next.parse_uri().ok()?)) {
         Some(reason) => reason,
         None if next.is_some_and(is_same) => return None,
         None => own_cause.or(next.map(|_| UNKNOWN))?,
     };
-    entry(address, reason, is_private || embedded.contains("privacy=history"), identity)
+    entry(address, reason, is_private || embedded.contains("privacy=history"), from)
 }
 
 /// The `reason` for the `cause` of a URI.
@@ -98,7 +126,7 @@ fn is_token(text: &str) -> bool {
 impl Entry {
     fn of(forward: Forward) -> Entry {
         let parameters = if forward.private { ";counter=1;privacy=full" } else { ";counter=1" }.to_owned();
-        Entry { forward, display: None, host: None, parameters }
+        Entry { forward, display: None, host: None, parameters, is_converted: false }
     }
 }
 
@@ -115,7 +143,7 @@ impl<'a> History<'a> {
     /// `None` if the received lines, if any, are right for the callee. `own`: the forwardings in this cluster.
     pub fn of(
         invite: &Message<'_>,
-        (from, to): (Option<&Settings>, &'a Settings),
+        (from, to): (Sender<'_>, &'a Settings),
         own: &[Forward],
         (is_carrier, passage): (bool, &Passage<'_>),
     ) -> Option<History<'a>> {
@@ -128,6 +156,7 @@ impl<'a> History<'a> {
         let has_form = outbound.forwarding != Forwarding::Auto
             || outbound.from_domain.is_some()
             || outbound.user_phone
+            || entries.iter().any(|entry| entry.is_converted)
             || !(outbound.caller_prefixes.is_empty() && outbound.forwarder_prefixes.is_empty());
         // A carrier is not sent `Privacy: history`, so each entry must be marked.
         let hides = asks(invite, &["history"]) || (!is_carrier && names_private(invite));

@@ -41,7 +41,9 @@ pub(crate) fn keep_to(
 /// The trunks whose regions decide which home serves a new call: the caller, and the owner of the called number. None
 /// if there are no regions, or for an emergency call.
 pub fn concerned(caller: &Party, called: &str, resources: &Resources) -> [Option<Party>; 2] {
-    if resources.regions.is_empty() || (caller.trunk().is_some() && resources.is_emergency(called)) {
+    if resources.regions.is_empty()
+        || caller.trunk().is_some_and(|trunk| trunk::DialPlan::is_emergency(resources, trunk, called))
+    {
         return [None, None];
     }
     [Some(caller.clone()), resources.owner_called(caller, called)]

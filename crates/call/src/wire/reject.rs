@@ -257,6 +257,7 @@ mod tests {
             windows: Vec::new(),
             targets: Vec::new(),
             emergency: false,
+            rating: None,
             max_duration: std::time::Duration::ZERO,
         }
     }

@@ -1,6 +1,7 @@
 //! Resource and node files, read and printed through the public interface.
 
 mod carriers;
+mod emergency;
 mod mistakes;
 mod node_mistakes;
 mod priced_by_hand;

@@ -8,7 +8,11 @@ fn sources(text: &str) -> Vec<Source> {
 
 #[track_caller]
 fn says(text: &str, expected: &[&str]) {
-    let found: Vec<String> = check(&sources(text)).problems.iter().map(ToString::to_string).collect();
+    // Without a gateway, each trunk would get the warning about emergency calls.
+    let carrier = "[[gateway]]\nname = 'for-emergency-calls'\ntargets = ['sip:203.0.113.250']";
+    let mut sources = sources(text);
+    sources.push(Source { path: "carrier.toml".into(), text: carrier.into() });
+    let found: Vec<String> = check(&sources).problems.iter().map(ToString::to_string).collect();
     assert_eq!(found, expected, "\n{text}");
 }
 

@@ -82,7 +82,14 @@ fn thirty_calls_cost_what_was_calculated_by_hand() {
             unreachable!("{row}")
         };
         let direction = if caller == "in" { Direction::In } else { Direction::Out };
-        let call = Rated { direction, to, caller, at: parse_time(at).unwrap(), lasted_ms: ms.parse().ok() };
+        let call = Rated {
+            direction,
+            to,
+            canonical: None,
+            caller,
+            at: parse_time(at).unwrap(),
+            lasted_ms: ms.parse().ok(),
+        };
         let price = deck.price(call).unwrap();
         let found = [
             price.billed_s.map(|it| it.to_string()),

@@ -14,7 +14,14 @@ fn tariff(rows: &str) -> Tariff {
 }
 
 fn price(tariff: &Tariff, to: &str, time: &str) -> Option<String> {
-    match tariff.rate(Rated { direction: Direction::Out, to, caller: "", at: at(time), lasted_ms: None }) {
+    match tariff.rate(Rated {
+        direction: Direction::Out,
+        to,
+        canonical: None,
+        caller: "",
+        at: at(time),
+        lasted_ms: None,
+    }) {
         Charged::By(rate) => Some(rate.per_minute.to_string()),
         _ => None,
     }

@@ -360,9 +360,8 @@ impl Authenticator {
 /// Whether this is an INVITE for an emergency number, if its caller turns out to be a trunk.
 pub(crate) fn may_be_emergency(incoming: &Incoming<'_>) -> bool {
     let (message, resources) = (&incoming.message, &incoming.context.resources);
-    resources.emergency.is_some()
-        && message.method() == Some(Method::Invite)
-        && resources.may_be_emergency(&call::called_user(message, 0))
+    message.method() == Some(Method::Invite)
+        && trunk::DialPlan::may_be_emergency(resources, &call::called_user(message, 0))
 }
 
 /// The part of a nonce's number that depends on its source.

@@ -258,8 +258,8 @@ impl Calls {
             }
         }
         let now = self.site.now();
-        live.home.release_ports(now, &live.ports);
-        live.borrowed.iter().for_each(|(home, ports)| home.release_ports(now, ports));
+        live.home.ports.release(now, &live.ports);
+        live.borrowed.iter().for_each(|(home, ports)| home.ports.release(now, ports));
         if !remains.is_empty() {
             self.common.responses.insert(now, remains);
         }

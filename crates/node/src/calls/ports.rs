@@ -10,6 +10,7 @@ use call::Side;
 use call::{CallId, Ports, Ranges, TakePorts};
 use env::{RelayEntry, RelayKind, SideConfig, Tap};
 use machine::Instant;
+use trunk::Name;
 
 use crate::calls::Calls;
 use crate::calls::actor::media::{MediaHandle, Session};
@@ -17,6 +18,7 @@ use crate::lock;
 use crate::observe::metrics::add;
 use crate::site::Site;
 use crate::site::home::Home;
+use crate::site::home_ports::WaitingCaller;
 
 /// The number of attempts when another program holds a port.
 const TRIES: usize = 16;
@@ -40,7 +42,7 @@ impl<'a> PortsOf<'a> {
         let session = self.calls.common.sessions.name(self.call);
         if !bind(&self.calls.site, self.home, session, 0, ports) {
             // The pairs are quarantined before they are tried again.
-            self.home.release_ports(self.now, &taken);
+            self.home.ports.release(self.now, &taken);
             return false;
         }
         self.calls.hold_ports(self.call, taken);
@@ -89,22 +91,17 @@ fn bind(site: &Site, home: &Home, session: Session, first: u8, ports: &Ports) ->
 
 /// Takes pairs for `streams` streams, the caller's side first. Each side uses its own range of the home's ports.
 fn draw(home: &Home, now: Instant, streams: usize, ranges: Ranges) -> Option<(Vec<PortPair>, Ports)> {
-    let [ingress, egress] = within(home, ranges);
-    let mut taken = home.take_ports(now, streams, &ingress)?;
-    let Some(others) = home.take_ports(now, streams, &egress) else {
-        home.release_ports(now, &taken);
-        return None;
-    };
+    let taken = home.ports.take(now, streams, &within(home, ranges), ranges.is_emergency)?;
     let rtp = |pairs: &[PortPair]| pairs.iter().map(|pair| pair.rtp()).collect();
-    let ports = Ports { ingress: rtp(&taken), egress: rtp(&others) };
-    taken.extend(others);
+    let (ingress, egress) = taken.split_at(streams);
+    let ports = Ports { ingress: rtp(ingress), egress: rtp(egress) };
     Some((taken, ports))
 }
 
 /// The ports of a home that each side may use. A range outside the home's ports is ignored; `check` warns about it.
 fn within(home: &Home, ranges: Ranges) -> [RangeInclusive<u16>; 2] {
     let all = &home.media_ports;
-    let own = ranges.map(|own| own.filter(|own| all.contains(&own.first) && all.contains(&own.last)));
+    let own = ranges.sides.map(|own| own.filter(|own| all.contains(&own.first) && all.contains(&own.last)));
     own.map(|own| own.map_or_else(|| all.clone(), |own| own.first..=own.last))
 }
 
@@ -120,8 +117,8 @@ pub(crate) fn borrow(
     let [ingress, egress] = within(&own, ranges);
     let mut table = lock(&calls.table);
     let live = table.get_mut(call)?;
-    let pairs =
-        own.take_ports(calls.site.now(), streams, if side == Side::Ingress { &ingress } else { &egress })?;
+    let range = if side == Side::Ingress { ingress } else { egress };
+    let pairs = own.ports.take(calls.site.now(), streams, &[range], ranges.is_emergency)?;
     let ports = pairs.iter().map(|pair| pair.rtp()).collect();
     live.borrowed.push((own, pairs));
     Some(ports)
@@ -144,9 +141,27 @@ pub(crate) fn more(
             calls.hold_ports(call, taken);
             return Some(ports);
         }
-        home.release_ports(now, &taken);
+        home.ports.release(now, &taken);
     }
     None
+}
+
+/// Keeps a call's ports counted in its customer's share while the caller waits for a trunk.
+pub(crate) fn track_waiting(
+    calls: &Calls,
+    home: &Home,
+    call: CallId,
+    trunk: Option<&Name>,
+    counted: &mut Option<Box<WaitingCaller>>,
+) {
+    let Some(trunk) = trunk else {
+        *counted = None;
+        return;
+    };
+    let pairs = 2 * usize::from(calls.streams(call));
+    if counted.as_ref().is_none_or(|counted| !counted.is(trunk, pairs)) {
+        *counted = Some(Box::new(home.ports.count_waiting(trunk, &home.context().resources, pairs)));
+    }
 }
 
 impl TakePorts for PortsOf<'_> {
@@ -168,16 +183,16 @@ impl TakePorts for PortsOf<'_> {
         let Some(pairs) = pairs.map(|port| PortPair::new(*port)).collect::<Option<Vec<_>>>() else {
             return false;
         };
-        let claimed = self.home.claim_ports(pairs.iter().copied());
+        let claimed = self.home.ports.claim(pairs.iter().copied());
         if claimed.len() == pairs.len() {
             return self.open(claimed, ports);
         }
-        self.home.release_ports(self.now, &claimed);
+        self.home.ports.release(self.now, &claimed);
         false
     }
 
     fn awaits_calls(&self) -> bool {
-        self.home.awaits_calls() && self.calls.streams(self.call) == 0
+        self.home.ports.awaits_calls() && self.calls.streams(self.call) == 0
     }
 }
 
@@ -213,7 +228,7 @@ impl Calls {
             let live = table.get_mut(id)?;
             (std::mem::take(&mut live.ports), live.home.clone(), live.media.take())
         };
-        home.release_ports(self.site.now(), &ports);
+        home.ports.release(self.site.now(), &ports);
         media.map(|(_, handle)| handle)
     }
 

@@ -52,7 +52,7 @@ fn must_end(record: &CallRecord, resources: &Resources) -> bool {
     let mut trunks = parties.filter_map(Party::trunk).chain(forwarded.map(|it| &it.trunk));
     trunks.any(|trunk| resources.suspensions().ends_calls_of(trunk))
         && !record.admit.emergency
-        && !forwarded.is_some_and(|it| resources.is_emergency(&it.called))
+        && !forwarded.is_some_and(|it| trunk::DialPlan::is_emergency(resources, &it.trunk, &it.called))
 }
 
 /// The most ticks between two rounds.

@@ -106,10 +106,12 @@ impl Invites {
         let Some(Voucher { party, .. }) = Voucher::read(&incoming.context.secret, &incoming.message) else {
             return;
         };
+        let admission = Admission { party, strip: 0, proof: None };
+        let is_exempt = || is_emergency(incoming, &admission) && self.has_room_for_emergency(incoming, &key);
         match self.no_room(&key) {
             _ if call::replaced_call(&incoming.message).is_some() => self.replace(incoming),
-            Some(why) => self.refuse(incoming, &key, why),
-            None => self.begin(incoming, key, Admission { party, strip: 0, proof: None }, false),
+            Some(why) if !is_exempt() => self.refuse(incoming, &key, why),
+            _ => self.begin(incoming, key, admission, false),
         }
     }
 
@@ -268,8 +270,7 @@ impl Invites {
 }
 
 fn is_emergency(incoming: &Incoming<'_>, admission: &Admission) -> bool {
-    let called = call::called_user(&incoming.message, admission.strip);
-    admission.party.trunk().is_some() && incoming.context.resources.is_emergency(&called)
+    call::is_emergency(&incoming.message, &admission.party, admission.strip, &incoming.context.resources)
 }
 
 fn trunk_of<'a>(incoming: &'a Incoming<'_>, party: &Party) -> Option<&'a Arc<Trunk>> {

@@ -14,6 +14,7 @@ use trunk::{Bindings, Host, Name, Registered, Registration, SipTarget, Transport
 
 use crate::lock;
 use crate::site::Site;
+use crate::site::home_ports::HomePorts;
 
 /// Reads the replicated state for the calls of a home.
 pub(crate) struct Located {
@@ -26,6 +27,7 @@ pub(crate) struct Located {
     pub(crate) resting: Arc<ExpiringAddresses>,
     pub(crate) network: Arc<dyn env::Network>,
     pub(crate) relay: Arc<dyn env::Relay>,
+    pub(crate) ports: Arc<HomePorts>,
     pub(crate) tenant_networks: Vec<ipnet::IpNet>,
     /// While a hook moves the home's addresses: how long its calls wait for them.
     pub(crate) awaited: Arc<Mutex<Option<Duration>>>,
@@ -104,6 +106,15 @@ impl Bindings for Located {
 
     fn has_numbered_fields(&self) -> bool {
         self.cluster.read(|state| state.version().has_numbered_fields())
+    }
+
+    fn has_ratings(&self) -> bool {
+        self.cluster.read(|state| state.version().has_ratings())
+    }
+
+    fn has_waiting_room(&self, trunk: &Name) -> bool {
+        let resources = self.cluster.read(|state| state.resources().clone());
+        self.ports.has_waiting_room(trunk, &resources)
     }
 
     fn has_codec_capacity(&self) -> bool {

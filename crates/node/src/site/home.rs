@@ -11,12 +11,12 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use ::media::{PortPair, PortPool};
 use call::{Context, Epoch, HomeId};
 use env::{Datagrams, Listener, Task};
 use machine::Instant;
 use trunk::{Name, Party, Resources, Transport};
 
+use crate::site::home_ports::HomePorts;
 use crate::{HomeConfig, StartError, World, lock};
 
 /// The sockets of a home, bound but not read yet.
@@ -75,8 +75,9 @@ pub(crate) struct Home {
     pub(crate) has_hook: bool,
     /// The ports that RTP and RTCP use.
     pub(crate) media_ports: RangeInclusive<u16>,
+    /// Which of them are in use.
+    pub(crate) ports: Arc<HomePorts>,
     context: Mutex<Arc<Context>>,
-    ports: Mutex<PortPool>,
     ears: Mutex<Vec<Box<dyn Task>>>,
     open_ends: AtomicUsize,
     is_left: AtomicBool,
@@ -101,7 +102,7 @@ impl Drop for OpenEnd {
 
 impl Home {
     /// A home whose calls share `context`.
-    pub(crate) fn new(config: &HomeConfig, context: Context, ports: PortPool) -> Home {
+    pub(crate) fn new(config: &HomeConfig, context: Context, ports: Arc<HomePorts>) -> Home {
         Home {
             id: context.home,
             name: config.name.clone(),
@@ -110,7 +111,7 @@ impl Home {
             has_hook: config.has_hook,
             media_ports: config.media_ports.clone(),
             context: Mutex::new(Arc::new(context)),
-            ports: Mutex::new(ports),
+            ports,
             ears: Mutex::default(),
             open_ends: AtomicUsize::new(0),
             is_left: AtomicBool::new(false),
@@ -135,16 +136,6 @@ impl Home {
 
     pub(crate) fn lingers(&self) -> bool {
         self.lingers.load(Ordering::SeqCst)
-    }
-
-    /// Whether calls are still to come from a shard.
-    pub(crate) fn awaits_calls(&self) -> bool {
-        lock(&self.ports).awaits_calls()
-    }
-
-    /// Frees the ports that were reserved for calls from a shard, since no more will come.
-    pub(crate) fn end_reservations(&self, now: Instant) {
-        lock(&self.ports).end_reservations(now);
     }
 
     /// Whether moving this home now would leave an abandoned INVITE uncancelled.
@@ -175,48 +166,6 @@ impl Home {
             fallback: context.fallback.as_ref().map(|it| Arc::new(renewed(it))),
             ..renewed(&context)
         });
-    }
-
-    /// Takes `count` port pairs within `range`; none if there are not as many.
-    pub(crate) fn take_ports(
-        &self,
-        now: Instant,
-        count: usize,
-        range: &RangeInclusive<u16>,
-    ) -> Option<Vec<PortPair>> {
-        let mut pool = lock(&self.ports);
-        let mut taken = Vec::with_capacity(count);
-        while taken.len() < count {
-            match pool.allocate_within(now, range) {
-                Some(pair) => taken.push(pair),
-                None => {
-                    taken.iter().for_each(|pair| pool.release(now, *pair));
-                    return None;
-                }
-            }
-        }
-        Some(taken)
-    }
-
-    /// Takes those of the given pairs that are free.
-    pub(crate) fn claim_ports(&self, pairs: impl Iterator<Item = PortPair>) -> Vec<PortPair> {
-        let mut pool = lock(&self.ports);
-        pairs.filter(|pair| pool.claim(*pair)).collect()
-    }
-
-    /// Releases ports into quarantine.
-    pub(crate) fn release_ports(&self, now: Instant, pairs: &[PortPair]) {
-        if pairs.is_empty() {
-            return;
-        }
-        let mut pool = lock(&self.ports);
-        pairs.iter().for_each(|pair| pool.release(now, *pair));
-    }
-
-    /// The numbers of free and of all port pairs.
-    pub(crate) fn free_ports(&self, now: Instant) -> (usize, usize) {
-        let mut pool = lock(&self.ports);
-        (pool.free(now), pool.size())
     }
 
     /// Registers a task that receives for this home.
@@ -302,7 +251,7 @@ impl Homes {
 
     /// The numbers of free and of all port pairs.
     pub(crate) fn free_ports(&self, now: Instant) -> (usize, usize) {
-        let each = self.all().into_iter().map(|home| home.free_ports(now));
+        let each = self.all().into_iter().map(|home| home.ports.free(now));
         each.fold((0, 0), |(free, size), (f, s)| (free + f, size + s))
     }
 }

@@ -4,6 +4,7 @@
 pub(crate) mod chance;
 pub(crate) mod config;
 pub(crate) mod home;
+pub(crate) mod home_ports;
 pub(crate) mod kept;
 pub(crate) mod lease;
 pub(crate) mod networks;

@@ -26,6 +26,7 @@ use crate::sip::source_names::SourceNames;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
 use crate::site::home::{Home, Homes, LINGER, Sockets};
+use crate::site::home_ports::HomePorts;
 use crate::site::replica::Leaving;
 use crate::site::signing_key::SigningKey;
 use crate::trunks::supervisor::Trunks;
@@ -251,9 +252,9 @@ impl HomeKeeper {
         held: &Held,
         sockets: Sockets,
     ) -> Result<(), StartError> {
-        let ports = self.ports(config, held.home)?;
+        let ports = HomePorts::new(self.ports(config, held.home)?);
         let awaited = Arc::new(Mutex::new(config.has_hook.then(|| self.hook_wait(held.home))));
-        let context = self.context(config, held, &sockets, awaited.clone());
+        let context = self.context(config, held, &sockets, ports.clone(), awaited.clone());
         let home = Arc::new(Home::new(config, context, ports));
         self.transport.bind(&sockets);
         self.homes.insert(home.clone());
@@ -298,6 +299,7 @@ impl HomeKeeper {
         config: &HomeConfig,
         held: &Held,
         sockets: &Sockets,
+        ports: Arc<HomePorts>,
         awaited: Arc<Mutex<Option<Duration>>>,
     ) -> Context {
         let own = || self.homes.all().into_iter().find(|home| home.name.as_str() == self.site.config.name);
@@ -316,6 +318,7 @@ impl HomeKeeper {
                 network: self.site.world.network.clone(),
                 relay: self.site.world.relay.clone(),
                 tenant_networks: self.site.config.tenant_networks.clone(),
+                ports,
                 awaited,
                 kept_for: self
                     .site
@@ -479,7 +482,7 @@ impl HomeKeeper {
         }
         for home in self.homes.all() {
             if self.site.cluster.read(|state| state.shards().claimed_at(home.id).is_none()) {
-                home.end_reservations(self.site.now());
+                home.ports.end_reservations(self.site.now());
             }
         }
     }

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::country::calling_code;
+use crate::dial_plan::{Called, without_trunk_zero};
 use crate::identity::Caller;
 use crate::name::Name;
 use crate::number::{international_readings, is_extension};
@@ -113,9 +113,9 @@ impl Blocklists {
     }
 
     /// Rejects a destination that is on the global list, or on that of the tenant that calls it.
-    pub(crate) fn check_destination(&self, tenant: Option<&Name>, called: &str) -> Result<(), Reject> {
-        match self.blocks(ListKind::Destinations, tenant, called) {
-            true => Err(Reject::BlockedDestination { called: called.to_owned() }),
+    pub(crate) fn check_destination(&self, tenant: Option<&Name>, called: &Called) -> Result<(), Reject> {
+        match called.forms().any(|form| self.blocks(ListKind::Destinations, tenant, form)) {
+            true => Err(Reject::BlockedDestination { called: called.number.clone() }),
             false => Ok(()),
         }
     }
@@ -176,16 +176,10 @@ impl Blocklist {
     pub fn matches<'a>(&'a self, number: &'a str) -> impl Iterator<Item = Pattern> + 'a {
         let parts = number.split(['*', '#']).filter(|part| !is_extension(part));
         let readings = parts.flat_map(international_readings);
-        let readings = readings.flat_map(|it| std::iter::once(Cow::Borrowed(it)).chain(without_zero(it)));
+        let readings = readings
+            .flat_map(|it| std::iter::once(Cow::Borrowed(it)).chain(without_trunk_zero(it).map(Cow::Owned)));
         readings.flat_map(|it| Pattern::matching(&it).filter(|it| self.contains(*it)).collect::<Vec<_>>())
     }
-}
-
-/// The digits without a 0 behind their country code, if they have one.
-fn without_zero(digits: &str) -> Option<Cow<'_, str>> {
-    let code = (1..=3).find_map(|length| calling_code(digits.get(..length)?))?;
-    let national = digits.get(code.len()..)?.strip_prefix('0').filter(|_| code != "39")?;
-    Some(Cow::Owned(format!("{code}{national}")))
 }
 
 const PAGE: usize = 1_024;

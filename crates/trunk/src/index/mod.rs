@@ -13,6 +13,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 
 use crate::carriers::Carriers;
+use crate::dial_plan::NationalPlan;
 use crate::name::Name;
 use crate::resource::{Gateway, Kind, Resource, Trunk};
 use crate::resources::{ApplyError, Table};
@@ -43,6 +44,8 @@ pub(crate) struct Index {
     domains: OrdSet<(String, Name)>,
     /// The number of trunks and gateways that are traced to disk.
     traced: usize,
+    /// The number of trunks and tenants that have each `country`.
+    countries: OrdMap<String, usize>,
 }
 
 /// The tables in which an indexed resource stands.
@@ -67,6 +70,9 @@ impl Index {
     pub(crate) fn add(&mut self, resource: &Resource, parties: Parties<'_>) {
         self.links.add(resource);
         self.suspended.add(resource);
+        if let Some(country) = country_of(resource) {
+            *self.countries.entry(country.clone()).or_default() += 1;
+        }
         self.probes.add(resource, parties.trunks);
         if let Some(candidate) = parties.candidate(resource) {
             self.traced += usize::from(candidate.settings().trace == Trace::Disk);
@@ -95,6 +101,11 @@ impl Index {
     pub(crate) fn remove(&mut self, resource: &Resource, parties: Parties<'_>) {
         self.links.remove(resource);
         self.suspended.remove(resource);
+        if let Some(country) = country_of(resource)
+            && let Some(count @ 2..) = self.countries.remove(country)
+        {
+            self.countries.insert(country.clone(), count - 1);
+        }
         self.probes.remove(resource, parties.trunks);
         if let Some(candidate) = parties.candidate(resource) {
             self.traced -= usize::from(candidate.settings().trace == Trace::Disk);
@@ -115,6 +126,11 @@ impl Index {
             Resource::Number(number) => self.ranges.remove(number),
             other => self.outdate_carriers(other.kind()),
         }
+    }
+
+    /// The plans of the countries that trunks and tenants name.
+    pub(crate) fn countries(&self) -> impl Iterator<Item = &'static NationalPlan> {
+        self.countries.keys().filter_map(|country| NationalPlan::of(country))
     }
 
     /// A resource of this kind has changed.
@@ -165,5 +181,13 @@ impl Index {
     fn owners<'a>(&'a self, username: &str) -> impl Iterator<Item = (&'a Name, u8)> {
         let from = self.accounts.range((username.to_owned(), Name::least())..);
         from.take_while(move |((it, _), _)| it == username).map(|((_, trunk), number)| (trunk, *number))
+    }
+}
+
+fn country_of(resource: &Resource) -> Option<&String> {
+    match resource {
+        Resource::Trunk(trunk) => trunk.country.as_ref(),
+        Resource::Tenant(tenant) => tenant.country.as_ref(),
+        _ => None,
     }
 }

@@ -8,6 +8,7 @@ use std::cell::RefCell;
 
 pub use answer::{Listing, RoutingNumber};
 
+use crate::dial_plan::Called;
 use crate::dialled::with_prefix;
 use crate::number::international;
 use crate::outgoing::Via;
@@ -62,25 +63,28 @@ impl<'a> Lookups<'a> {
         }
     }
 
-    /// The routing number that takes the place of a number in routes and tariffs. It has a plus if that number has one.
+    /// The routing number that takes the place of a number in routes and tariffs. It lacks its plus if that number was
+    /// dialled without any prefix.
     pub fn routing_number(self, called: &str) -> Option<&'a str> {
+        let number = self.canonical_routing_number(called)?;
+        if called.starts_with(['+', '0']) { Some(number) } else { number.strip_prefix('+') }
+    }
+
+    /// The same with its plus.
+    pub(crate) fn canonical_routing_number(self, called: &str) -> Option<&'a str> {
         match &self.of(called)?.result {
-            Ok(Listing::Ported(RoutingNumber::Full(number))) if called.starts_with('+') => Some(number),
-            Ok(Listing::Ported(RoutingNumber::Full(number))) => number.strip_prefix('+'),
+            Ok(Listing::Ported(RoutingNumber::Full(number))) => Some(number),
             _ => None,
         }
     }
 
-    /// The number by which a leg is routed and rated.
-    pub(crate) fn routed<'n>(self, called: &'n str) -> Result<&'n str, Reject>
-    where
-        'a: 'n,
-    {
+    /// Rejects a leg whose look-up has failed, if its service requires an answer.
+    pub(crate) fn check(self, called: &str) -> Result<(), Reject> {
         match self.of(called) {
             Some(LookedUp { result: Err(why), on_failure: OnFailure::Refuse, .. }) => {
                 Err(Reject::LookupFailed { why: why.clone() })
             }
-            _ => Ok(self.routing_number(called).unwrap_or(called)),
+            _ => Ok(()),
         }
     }
 }
@@ -126,12 +130,12 @@ impl NumberQuery {
     /// of its gateways, by priority and name, that has one for it.
     pub(crate) fn add_of_leg(
         resources: &Resources,
-        (trunk, called, via): (&Trunk, &str, Via<'_>),
+        (trunk, called, via): (&Trunk, &Called, Via<'_>),
         routing: Routing<'_>,
         wanted: &mut Vec<NumberQuery>,
     ) {
-        let is_new = wanted.len() < QUERIES_MAX && wanted.iter().all(|it| it.called != called);
-        let Some(e164) = international(called).filter(|_| is_new && !resources.is_emergency(called)) else {
+        let is_new = wanted.len() < QUERIES_MAX && wanted.iter().all(|it| it.called != called.number);
+        let Some(e164) = international(called.canonical()).filter(|_| is_new) else {
             return;
         };
         let covers = |it: &&Portability| {
@@ -142,14 +146,14 @@ impl NumberQuery {
         let service = match via {
             Via::Gateway(gateway, _) => Some(&*gateway.portability).filter(covers),
             Via::Routes => {
-                let mut carriers = resources.carriers(trunk.tenant.as_ref(), called, routing);
+                let mut carriers = resources.gate().carriers(trunk, called, routing);
                 carriers.sort_by_key(|it| (it.gateway.priority, &it.gateway.name));
                 let routes = carriers.iter().filter_map(|it| Some(&*it.route?.portability));
                 routes.chain(carriers.iter().map(|it| &*it.gateway.portability)).find(covers)
             }
         };
         let query = |it: &Portability| NumberQuery {
-            called: called.to_owned(),
+            called: called.number.clone(),
             e164: e164.to_string(),
             service: it.clone(),
         };

@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::declare::settings;
+use crate::dial_plan::{Called, DialPlan, NumberKind};
 use crate::name::Name;
+use crate::resource::Trunk;
 use crate::resources::Resources;
 use crate::target::TargetSpec;
 
@@ -108,26 +110,24 @@ impl Schedule {
         resources.schedules.get(schedule).is_some_and(|it| (it.at(now) == Opening::Open) == is_during)
     }
 
-    /// The schedules on which a tenant's call to a number depends: those of its delivery, else those of its routes.
-    pub fn of_call<'a>(
-        resources: &'a Resources,
-        tenant: Option<&Name>,
-        called: &str,
-    ) -> Vec<&'a Arc<Schedule>> {
+    /// The schedules on which a trunk's call to a number depends: those of its delivery, else those of its routes.
+    pub fn of_call<'a>(resources: &'a Resources, trunk: &Trunk, called: Called) -> Vec<&'a Arc<Schedule>> {
         let (mut names, mut seen) = (BTreeSet::new(), BTreeSet::new());
-        let mut waiting = vec![(tenant, called.to_owned())];
+        let mut waiting = vec![(trunk.tenant.as_ref(), called)];
         while let Some((tenant, called)) = waiting.pop().filter(|_| seen.len() < FORWARDS_MAX) {
-            if !seen.insert(called.clone()) {
+            if called.kind == NumberKind::Emergency || !seen.insert(called.number.clone()) {
                 continue;
             }
             let Some((number, owner)) =
-                resources.number(&called).and_then(|it| Some((it, resources.trunk_of(it)?)))
+                called.hosted(resources).and_then(|(it, _)| Some((it, resources.trunk_of(it)?)))
             else {
                 let routes = resources
                     .routes
                     .values()
                     .filter(|it| it.tenant.is_none() || it.tenant.as_ref() == tenant);
-                let routes = routes.filter(|it| it.beginnings().any(|prefix| called.starts_with(prefix)));
+                let routes = routes.filter(|it| {
+                    it.beginnings().any(|prefix| called.forms().any(|form| form.starts_with(prefix)))
+                });
                 names.extend(routes.flat_map(|it| it.during.iter().chain(&it.outside)));
                 continue;
             };
@@ -136,7 +136,7 @@ impl Schedule {
                 names.extend(spec.schedule());
                 match spec.plain() {
                     TargetSpec::Number(next) => {
-                        waiting.push((owner.tenant.as_ref(), owner.identity.number(next).to_string()));
+                        waiting.push((owner.tenant.as_ref(), DialPlan::new(resources, owner).target(next)));
                     }
                     TargetSpec::Trunk { name, .. } => {
                         let targets =

@@ -47,9 +47,19 @@ fn with(gateways: Vec<Gateway>, more: Vec<Resource>) -> Result<Resources, ApplyE
     Ok(resources)
 }
 
+fn carriers<'a>(
+    resources: &'a Resources,
+    tenant: Option<&str>,
+    called: &str,
+    draw: u64,
+) -> Vec<crate::Carried<'a>> {
+    let trunk = crate::Trunk { tenant: tenant.map(name), ..Default::default() };
+    let called = crate::DialPlan::new(resources, &trunk).target(called);
+    resources.gate().carriers(&trunk, &called, crate::Routing::drawn(draw))
+}
+
 fn order(resources: &Resources, tenant: Option<&str>, called: &str) -> Vec<String> {
-    let tenant = tenant.map(name);
-    let carried = resources.carriers(tenant.as_ref(), called, crate::Routing::drawn(1));
+    let carried = carriers(resources, tenant, called, 1);
     carried.iter().map(|it| it.gateway.name.to_string()).collect()
 }
 
@@ -73,21 +83,12 @@ fn the_cheapest_carrier_is_tried_first_and_the_next_when_it_fails() {
     let mut french = order(&resources, None, "+33123456789");
     french.sort_unstable();
     assert_eq!(french, ["a", "any", "b"]);
-    assert!(
-        resources
-            .carriers(None, "+33123456789", crate::Routing::drawn(1))
-            .iter()
-            .all(|it| it.price.is_none())
-    );
+    assert!(carriers(&resources, None, "+33123456789", 1).iter().all(|it| it.price.is_none()));
     let party = Party::Trunk { name: name("pbx"), account: None };
     let plan = resources.plan(&party, "+31201234567", 1).unwrap();
     let first = ["sip:+31201234567@192.0.2.2", "sip:+31201234567@192.0.2.1"];
     assert_eq!(plan.targets.iter().take(2).map(|it| it.uri.as_str()).collect::<Vec<_>>(), first);
-    let prices: Vec<_> = resources
-        .carriers(None, "+31201234567", crate::Routing::drawn(1))
-        .iter()
-        .map(|it| it.price)
-        .collect();
+    let prices: Vec<_> = carriers(&resources, None, "+31201234567", 1).iter().map(|it| it.price).collect();
     assert_eq!(prices, [Some(Money(60_000)), Some(Money(90_000)), None, None], "3 × 0.02, 3 × 0.03");
 }
 
@@ -123,8 +124,7 @@ fn equal_prices_share_by_weight_and_priority_comes_before_price() {
     let mut backup = priced("backup", 3, Some("low"));
     backup.priority = 20;
     let resources = with_third(backup);
-    let first =
-        |draw| resources.carriers(None, "+31201234567", crate::Routing::drawn(draw))[0].gateway.name.clone();
+    let first = |draw| carriers(&resources, None, "+31201234567", draw)[0].gateway.name.clone();
     let heavy = (0..1_000).filter(|draw| first(*draw) == name("heavy")).count();
     // 300 of 400, of a thousand draws: three standard deviations are 41.
     assert!((709..=791).contains(&heavy), "{heavy} of 1,000");
@@ -148,11 +148,12 @@ fn a_carriers_price_is_what_its_tariff_says() {
         ("+49301234567", None),
         ("reception", None),
     ] {
-        let carried = resources.carriers(None, called, crate::Routing::drawn(1));
+        let carried = carriers(&resources, None, called, 1);
         assert_eq!(carried[0].price.map(|it| it.to_string()).as_deref(), expected, "{called}");
         let call = crate::Rated {
             direction: crate::Direction::Out,
             to: called,
+            canonical: None,
             lasted_ms: Some(180_000),
             caller: "",
             at: machine::WallTime(0),
@@ -173,7 +174,7 @@ fn the_route_with_the_longest_prefix_decides_alone() {
     assert_eq!(order(&resources, None, "+31612345678"), ["c", "a"]);
     assert_eq!(order(&resources, None, "+31201234567"), ["c", "b", "a"]);
     assert_eq!(order(&resources, None, "+49301234567"), ["b"]);
-    let carried = resources.carriers(None, "+31612345678", crate::Routing::drawn(1));
+    let carried = carriers(&resources, None, "+31612345678", 1);
     let Carried { route, prefix, .. } = carried[0];
     assert_eq!((route.map(|it| it.name.as_str()), prefix), (Some("mobile"), "+316"));
     // A number that no gateway carries is unknown.
@@ -189,8 +190,7 @@ fn a_route_shares_by_weight() {
     heavy.weight = 300;
     let shared = Route { order: RouteOrder::Weight, ..route("all", &[], &["light", "heavy"]) };
     let resources = with(vec![heavy, priced("light", 2, None)], vec![Resource::Route(shared)]).unwrap();
-    let first =
-        |draw| resources.carriers(None, "+31201234567", crate::Routing::drawn(draw))[0].gateway.name.clone();
+    let first = |draw| carriers(&resources, None, "+31201234567", draw)[0].gateway.name.clone();
     let heavy = (0..1_000).filter(|draw| first(*draw) == name("heavy")).count();
     assert!((709..=791).contains(&heavy), "{heavy} of 1,000");
 }

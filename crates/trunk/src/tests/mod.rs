@@ -3,6 +3,7 @@
 mod access;
 mod blocklists;
 mod carriers;
+mod dial_plan;
 mod identity;
 mod index;
 mod number_blocks;

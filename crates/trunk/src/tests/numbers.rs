@@ -92,13 +92,16 @@ fn help_comes_to_every_spelling() {
         "URN:Service:SOS.Police",
     ] {
         let plan = strict.plan(&pbx(), spelling, 1).unwrap();
-        assert!(plan.emergency && strict.is_emergency(spelling), "{spelling}");
+        assert!(
+            plan.emergency && crate::DialPlan::is_emergency(&strict, pbx().name(), spelling),
+            "{spelling}"
+        );
         assert_eq!((uri(&plan), plan.called.as_str()), ("sip:112@192.0.2.1", "112"), "{spelling}");
     }
     for other in
         ["1123", "0112", "+31201234112", "+1201555911", "urn:service:sosx", "urn:service:counseling", "sos"]
     {
-        assert!(!strict.is_emergency(other), "{other}");
+        assert!(!crate::DialPlan::is_emergency(&strict, pbx().name(), other), "{other}");
     }
     // Carriers that know services get the service.
     let lists =

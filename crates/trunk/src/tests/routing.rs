@@ -202,7 +202,7 @@ fn fr2_the_plus_is_optional() {
     assert_eq!(plan(&e164, &from("a"), "12066418000").called, "+12066418000");
     let any = set(NumberFormat::Any);
     assert_eq!(plan(&any, &from("a"), "+12066418000").called, "+12066418000");
-    assert_eq!(any.plan(&from("a"), "12066418000", 1), unknown("12066418000"));
+    assert_eq!(plan(&any, &from("a"), "12066418000").called, "12066418000");
 }
 
 /// FR1, KW23: a number in the wrong form is refused as such; the twin takes it.
@@ -408,7 +408,8 @@ fn emergency_calls_bypass_every_rule() {
     assert!(call.emergency);
     assert_eq!(uris(&call), ["sip:112@192.0.2.1"]);
     assert_eq!(uris(&plan(&listed, &from("a"), "urn:service:sos.fire")), ["urn:service:sos.fire"]);
-    assert!(set(&["911"]).plan(&from("a"), "112", 1).is_err());
+    assert!(plan(&set(&["111"]), &from("a"), "111").emergency);
+    assert!(listed.plan(&from("a"), "111", 1).is_err());
     assert!(listed.plan(&from("a"), "1123", 1).is_err());
     assert!(listed.plan(&from("a"), "urn:service:sosx", 1).is_err());
 }

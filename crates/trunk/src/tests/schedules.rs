@@ -146,15 +146,14 @@ fn a_scheduled_route_comes_first_while_it_applies_and_is_absent_otherwise() {
 fn a_scheduled_target_is_tried_at_its_times_and_keeps_its_schedule_from_deletion() {
     assert_eq!(hosts("+31201110001"), ["10.0.0.1", "192.0.2.3"]);
     let mut resources = resources();
-    assert_eq!(
-        [
-            crate::Schedule::of_call(&resources, None, "+31201110001").len(),
-            crate::Schedule::of_call(&resources, None, "+49").len()
-        ],
-        [1, 0]
-    );
+    assert_eq!([schedules_of(&resources, "+31201110001"), schedules_of(&resources, "+49")], [1, 0]);
     let desk = resources.get(Kind::Number, "+31201110001").unwrap();
     assert_eq!((desk.key_newer_than(13).as_deref(), desk.key_newer_than(14)), (Some("delivery"), None));
     ["peak", "mobile"].iter().for_each(|it| resources.delete(Kind::Route, it).unwrap());
     assert!(matches!(resources.delete(Kind::Schedule, "office"), Err(DeleteError::Named { .. })));
+}
+
+fn schedules_of(resources: &crate::Resources, number: &str) -> usize {
+    let trunk = crate::Trunk::default();
+    crate::Schedule::of_call(resources, &trunk, crate::DialPlan::new(resources, &trunk).target(number)).len()
 }

@@ -10,7 +10,7 @@ const STEPS = {
   connect: ["Connect", "account:1, number:+31207654321, stream:wss://HOST/PATH, lookup:https://HOST/PATH"],
   queue: [
     "Wait in a queue",
-    "targets = account:1, account:2\nring = 20s\nmusic = hold.wav\nannounce = wait.wav\nevery = 30s\nretry = 5s\nmax_wait = 10m\noverflow = number:+31207654321",
+    "targets = account:1, account:2\nring = 20s\nmusic = hold.wav\nannounce = wait.wav\nevery = 30s\nretry = 5s\nmax_wait = 10m\nmax_length = 20\noverflow = number:+31207654321",
   ],
   hangup: ["Hang up", "486"],
   answer: ["Answer"],
@@ -71,7 +71,7 @@ function toText(value, above = "") {
 function fromText(step, text) {
   /** @type {(key: string, it: string) => unknown} */
   const one = (key, it) => {
-    if (["hangup", "digits"].includes(key) && /^\d+$/.test(it)) return Number(it);
+    if (["hangup", "digits", "max_length"].includes(key) && /^\d+$/.test(it)) return Number(it);
     if (["music", "announce"].includes(key)) return it;
     const separator = /\b(stream|lookup):/.test(it) ? BETWEEN_URLS : /[,\n]/;
     return key === "targets" || separator.test(it) ? it.split(separator).map((part) => part.trim()).filter(Boolean) : it;

@@ -8,15 +8,17 @@ import { failure } from "../parts/section.js";
 
 /** @typedef {import("../lib/api.js").Resource} Resource */
 
-const OF_TENANT = ["name", "display_name", "credit", "cap_per_day"];
+const OF_TENANT = ["name", "display_name", "country", "credit", "cap_per_day"];
 const COMMON = {
-  name: "Name", display_name: "Company", tariff: "Tariff", credit: "Credit", cap_per_day: "Spending cap a day",
+  name: "Name", display_name: "Company", country: "Country", tariff: "Tariff", credit: "Credit", cap_per_day: "Spending cap a day",
   "limits.concurrent": "Concurrent calls", default_caller_id: "Default caller ID", "access.networks": "Source addresses",
   "delivery.targets": "Deliver calls to",
 };
 /** @type {Record<string, string>} */
 const HELP = {
   name: "A short name without spaces. It is also the name of its trunk, and the PBX's username.",
+  country: "Two capitals, such as NL. The emergency numbers and public short numbers of that country then work.",
+  tariff: "The prices that it pays. A call to a number without a rate is refused.",
   "access.networks": "Leave it empty for a PBX that registers with a password. Otherwise, the fixed addresses from which the PBX calls.",
   "delivery.targets": "Leave it empty for a PBX that registers. Otherwise, its address, such as `sip:192.0.2.10:5060`.",
 };
@@ -63,5 +65,5 @@ function file(value, password) {
   const part = (/** @type {boolean} */ isOfTenant) => Object.fromEntries(Object.entries(value).filter(([key]) => OF_TENANT.includes(key) === isOfTenant));
   const { name } = value;
   const account = value.access?.networks ? undefined : [{ username: name, password }];
-  return { tenant: [part(true)], trunk: [{ name, tenant: name, ...part(false), account }] };
+  return { tenant: [part(true)], trunk: [{ name, tenant: name, ...part(false), refuse_unrated: !!value.tariff, account }] };
 }

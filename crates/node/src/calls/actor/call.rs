@@ -22,6 +22,7 @@ use crate::calls::emergency::Committer;
 use crate::calls::ports::{self, PortsOf};
 use crate::site::Site;
 use crate::site::home::{Home, OpenEnd};
+use crate::site::home_ports::WaitingCaller;
 
 /// The messages of a call actor.
 #[derive(Debug)]
@@ -87,6 +88,7 @@ pub(crate) struct State {
     /// Whether a deadline passed while this node had no lease.
     unheard: bool,
     open_end: Option<OpenEnd>,
+    waiting: Option<Box<WaitingCaller>>,
     kept: AtKept,
     /// While the call is idle and its record is frozen in a shard: its reservations of CSeqs. Proposing them would move the
     /// records of all such calls to the main group at once.
@@ -117,6 +119,7 @@ impl State {
             deadline: None,
             unheard: false,
             open_end: None,
+            waiting: None,
             kept: AtKept::default(),
             withheld: None,
             is_idling: false,
@@ -431,6 +434,7 @@ impl CallActor {
                 Output::Ended(remains) => ended = Some(remains),
             }
         }
+        ports::track_waiting(&self.calls, &state.home, state.id, call.waits_for(), &mut state.waiting);
         if let Some(end) = state.kept.finish() {
             self.calls.common.kept_ends.note(state.id, end);
         }

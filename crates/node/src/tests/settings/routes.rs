@@ -6,7 +6,7 @@ use super::Table;
 use super::pure::{CALLED, CARRIERS, IT, asked, from_it, last, resources, to_it, trunk};
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![route(), gateway(), identity()]
+    vec![route(), gateway(), identity(), trunk_country(), tenant_country()]
 }
 
 const FIRST: &str = "INVITE to 198.51.100.1";
@@ -51,6 +51,24 @@ fn gateway() -> Table {
         let own = "name = 'own'\ntargets = ['sip:198.51.100.2']\n";
         last(&mut from_it(&format!("{TARIFFS}{between}{IT}{it}{own}"), ""))
     })
+}
+
+fn trunk_country() -> Table {
+    Table::new("[[trunk]]").key("country", [("'US'", "goes"), ("'NL'", "refused")], |lines| {
+        helpline(&format!("{lines}name = 'it'\n"))
+    })
+}
+
+fn tenant_country() -> Table {
+    Table::new("[[tenant]]").key("country", [("'US'", "goes"), ("'NL'", "refused")], |lines| {
+        helpline(&format!("{lines}name = 'acme'\n{IT}tenant = 'acme'\n"))
+    })
+}
+
+/// The result of a call from `it` to 988.
+fn helpline(text: &str) -> String {
+    let planned = resources(&format!("{text}{CARRIERS}")).plan(&trunk("it"), "988", 1);
+    if planned.is_ok() { "goes" } else { "refused" }.to_owned()
 }
 
 fn identity() -> Table {

@@ -1,0 +1,58 @@
+//! A classified called number.
+
+use std::sync::Arc;
+
+use super::national::NationalPlan;
+use crate::resource::Number;
+use crate::resources::Resources;
+
+/// A called number, as rules, routes and tariffs see it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Called {
+    /// The form that is sent and recorded: as dialled, with `dial_prefixes` and `number_format` applied.
+    pub number: String,
+    /// Its canonical form, if that is known and differs.
+    pub canonical: Option<String>,
+    /// Its class.
+    pub kind: NumberKind,
+}
+
+/// The class of a called number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NumberKind {
+    /// An emergency number or service URN. No rule and no limit applies (I-27).
+    Emergency,
+    /// A public short number, such as 988.
+    Short {
+        /// The trunk's `country`.
+        plan: Option<&'static NationalPlan>,
+        /// Whether it needs no rate.
+        is_toll_free: bool,
+    },
+    /// A name, or a short number that has a meaning only inside a PBX.
+    Extension,
+    /// Any other number.
+    Public,
+}
+
+impl Called {
+    /// The canonical form, or the number as dialled if there is no other.
+    pub fn canonical(&self) -> &str {
+        self.canonical.as_deref().unwrap_or(&self.number)
+    }
+
+    /// The number as dialled, and its canonical form if that differs. A prefix in a rule may be written in either.
+    pub fn forms(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.number.as_str()).chain(self.canonical.as_deref())
+    }
+
+    /// The DID of this cluster that is called, with the form that names it.
+    pub fn hosted<'r>(&self, resources: &'r Resources) -> Option<(&'r Arc<Number>, &str)> {
+        match self.kind {
+            NumberKind::Emergency | NumberKind::Short { .. } => None,
+            NumberKind::Extension | NumberKind::Public => {
+                self.forms().find_map(|form| Some((resources.number(form)?, form)))
+            }
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! Emergency numbers and service URNs (RFC 5031), and the gateways that carry them.
+
+use super::canonical::without_service_codes;
+use super::{DialPlan, NationalPlan};
+use crate::carriers::{Reach, Routed};
+use crate::country::calling_code;
+use crate::dialled::Dialled;
+use crate::identity::{Caller, Received};
+use crate::name::Name;
+use crate::number::{escape, is_extension, tech_prefix};
+use crate::order::Order;
+use crate::outgoing::Via;
+use crate::resource::Gateway;
+use crate::resources::Resources;
+use crate::routing::{Routing, push_gateway};
+
+impl<'a> DialPlan<'a> {
+    /// Whether a trunk's call to this user part or service URN is an emergency call.
+    pub fn is_emergency(resources: &Resources, trunk: &Name, written: &str) -> bool {
+        let Some(trunk) = resources.trunks.get(trunk) else {
+            // The trunk of a live call has been deleted.
+            return DialPlan::may_be_emergency(resources, written);
+        };
+        DialPlan::new(resources, trunk).emergency_number(&Dialled::read(written)).is_some()
+    }
+
+    /// Whether it is one for some trunk, before the caller is authenticated. The user part may have a tech prefix.
+    pub fn may_be_emergency(resources: &Resources, written: &str) -> bool {
+        let stripped = tech_prefix(written).and_then(|(_, bytes)| written.get(bytes..));
+        std::iter::once(written).chain(stripped).any(|written| match Dialled::read(written) {
+            Dialled::Number { digits, .. } => {
+                let national = resources.index.countries().flat_map(NationalPlan::emergency_numbers);
+                find(listed(resources), &digits).is_some() || find(national.chain(COMMON), &digits).is_some()
+            }
+            Dialled::Service(urn) => listed(resources).chain([SOS]).any(|service| is_service(&urn, service)),
+            Dialled::Name(_) | Dialled::Nonsense => false,
+        })
+    }
+
+    /// The emergency numbers of the trunk's country whose calls would reach no gateway. Without a known country, 112
+    /// stands for them.
+    pub fn unreachable_emergency_numbers(self) -> Vec<&'static str> {
+        let mut numbers = match self.national_plan() {
+            Some(plan) => plan.emergency_numbers().collect(),
+            None => vec!["112"],
+        };
+        numbers.retain(|number| !self.reaches_gateway(number));
+        numbers
+    }
+
+    fn reaches_gateway(self, number: &str) -> bool {
+        let Ok(called) = self.dialled(number) else { return false };
+        let leg = self.resources.gate().outgoing(self.trunk, &called, Via::Routes, Routing::drawn(0));
+        called.hosted(self.resources).is_none() && leg.is_ok_and(|targets| !targets.is_empty())
+    }
+
+    /// The number or service URN to send to the carrier; `None` if this is no emergency call.
+    pub(super) fn emergency_number(self, dialled: &Dialled<'_>) -> Option<String> {
+        let number = match dialled {
+            Dialled::Number { digits, .. } => {
+                find(listed(self.resources), digits).or_else(|| self.unlisted(digits))?
+            }
+            Dialled::Service(urn) if listed(self.resources).any(|service| is_service(urn, service)) => urn,
+            // If the list has numbers only, assume that the carriers accept numbers only.
+            Dialled::Service(urn) if is_service(urn, SOS) => self.general_number(),
+            Dialled::Service(_) | Dialled::Name(_) | Dialled::Nonsense => return None,
+        };
+        Some(number.to_owned())
+    }
+
+    /// An emergency number that `[emergency]` does not list. As in a mobile phone, 112 and 911 always count, and the other
+    /// common numbers while nothing else is known (3GPP TS 22.101 §10.1.1).
+    fn unlisted(self, digits: &str) -> Option<&'static str> {
+        if without_service_codes(digits).len() > WITH_CODE_MAX + "00".len() {
+            return None;
+        }
+        let country = self.country();
+        if let Some(number) = country.and_then(|plan| find(plan.emergency_numbers(), digits)) {
+            return Some(number);
+        }
+        let is_configured = country.is_some() || listed(self.resources).next().is_some();
+        let common = COMMON.into_iter().filter(|number| !is_configured || UNIVERSAL.contains(number));
+        let number = find(common, digits)?;
+        // With a country code before them, the others could be a short DID such as +4408.
+        let is_certain = UNIVERSAL.contains(&number) || number == without_service_codes(digits);
+        (is_certain && !self.has_extension(digits)).then_some(number)
+    }
+
+    /// The number that stands for `urn:service:sos`.
+    fn general_number(self) -> &'a str {
+        let first_listed = listed(self.resources).find(|number| !number.starts_with("urn:"));
+        if let (Some(number), None) = (first_listed, self.country()) {
+            return number;
+        }
+        match self.national_plan() {
+            Some(plan) if plan.code == "1" => "911",
+            Some(plan) => {
+                plan.emergency_numbers().min_by_key(|number| !UNIVERSAL.contains(number)).unwrap_or("112")
+            }
+            None => "112",
+        }
+    }
+
+    fn is_listed(self, number: &str) -> bool {
+        number.starts_with("urn:") || listed(self.resources).any(|listed| listed == number)
+    }
+
+    /// The caller of an emergency call, which is never refused for its caller ID.
+    ///
+    /// A call to a number in `[emergency]` may present any telephone number, since that may stand for the caller's location.
+    /// Otherwise the trunk's rules replace it as usual, so that the service gets no extension that it can't call back.
+    pub fn emergency_caller(self, number: &str, received: &Received<'_>) -> Caller {
+        let asserted = self.resources.caller_in_emergency(&self.trunk.identity, received);
+        if self.is_listed(number) && !is_extension(&asserted.number) {
+            return asserted;
+        }
+        let usual = self.resources.caller_from_trunk(self.trunk, received).unwrap_or_else(|_| Caller {
+            number: self.resources.default_caller_id(self.trunk).into_owned(),
+            ..asserted.clone()
+        });
+        if usual.number.is_empty() { asserted } else { usual }
+    }
+
+    /// The targets of an emergency call.
+    pub(crate) fn emergency_targets(self, number: &str, routing: Routing<'_>) -> Order {
+        let urn = number.starts_with("urn:").then_some(number);
+        let mut targets = Order::default();
+        for gateway in self.emergency_gateways(number, routing) {
+            push_gateway(&mut targets, gateway, &escape(number), urn, routing);
+        }
+        targets
+    }
+
+    /// `[emergency]` alone decides for the numbers that it lists. For other numbers its gateways follow the tenant's own
+    /// and those with a prefix for the number, and precede the other gateways that the routes give.
+    fn emergency_gateways(self, number: &str, routing: Routing<'_>) -> Vec<&'a Gateway> {
+        let names = self.resources.emergency.iter().flat_map(|emergency| &emergency.gateways);
+        let named: Vec<&Gateway> =
+            names.filter_map(|name| Some(&**self.resources.gateways.get(name)?)).collect();
+        if self.is_listed(number) && !named.is_empty() {
+            return named;
+        }
+        let routed = Routed { call: routing.rated(number), country: self.country(), reach: Reach::Emergency };
+        let mut specific = Vec::new();
+        let mut general = Vec::new();
+        for carried in self.resources.carriers_of(self.trunk.tenant.as_ref(), routed, routing.draw) {
+            let is_for_number = !carried.prefix.is_empty() && number.starts_with(carried.prefix);
+            if is_for_number || carried.gateway.tenant.is_some() {
+                specific.push(&**carried.gateway);
+            } else {
+                general.push(&**carried.gateway);
+            }
+        }
+        let mut gateways = specific;
+        for gateway in named.into_iter().chain(general) {
+            if gateways.iter().all(|known| known.name != gateway.name) {
+                gateways.push(gateway);
+            }
+        }
+        gateways
+    }
+}
+
+fn listed(resources: &Resources) -> impl Iterator<Item = &str> {
+    resources.emergency.iter().flat_map(|emergency| &emergency.numbers).map(String::as_str)
+}
+
+/// The one of these numbers that is dialled: alone, or behind a plus or a country code. No other number is as short as
+/// +31 112.
+fn find<'n>(mut numbers: impl Iterator<Item = &'n str>, digits: &str) -> Option<&'n str> {
+    let plain = without_service_codes(digits);
+    let global = plain.strip_prefix('+').or_else(|| plain.strip_prefix("00"));
+    numbers.find(|number| match global.and_then(|global| global.strip_suffix(number)) {
+        Some("") => plain.starts_with('+'),
+        Some(code) => code.len() + number.len() <= WITH_CODE_MAX && calling_code(code).is_some(),
+        None => plain == *number,
+    })
+}
+
+/// Whether a service is this one, or a kind of it: `urn:service:sos.fire` is one of `urn:service:sos` (RFC 5031 §4.2).
+fn is_service(urn: &str, service: &str) -> bool {
+    let head = urn.get(..service.len()).filter(|head| head.eq_ignore_ascii_case(service));
+    head.is_some_and(|head| matches!(urn.as_bytes().get(head.len()), None | Some(b'.')))
+}
+
+/// The generic emergency service (RFC 5031 §4.2).
+const SOS: &str = "urn:service:sos";
+/// The emergency numbers of 3GPP TS 22.101 §10.1.1, and those of them that count in every country.
+pub(super) const COMMON: [&str; 8] = ["112", "911", "000", "08", "110", "999", "118", "119"];
+const UNIVERSAL: [&str; 2] = ["112", "911"];
+/// The most digits of a country code and an emergency number: one less than an international number has.
+const WITH_CODE_MAX: usize = 6;

@@ -1,0 +1,121 @@
+//! A trunk's dial plan: classifies a called number and finds its canonical form, before any rule sees it.
+
+mod called;
+mod canonical;
+mod emergency;
+mod national;
+
+use crate::dialled::Dialled;
+use crate::number::is_extension;
+use crate::reject::Reject;
+use crate::resource::Trunk;
+use crate::resources::Resources;
+use crate::routing::number_called;
+
+pub use called::{Called, NumberKind};
+pub(crate) use canonical::without_trunk_zero;
+pub use national::NationalPlan;
+
+/// Reads the numbers that one trunk dials.
+#[derive(Clone, Copy, Debug)]
+pub struct DialPlan<'a> {
+    resources: &'a Resources,
+    trunk: &'a Trunk,
+}
+
+impl<'a> DialPlan<'a> {
+    /// The dial plan of a trunk.
+    pub const fn new(resources: &'a Resources, trunk: &'a Trunk) -> DialPlan<'a> {
+        DialPlan { resources, trunk }
+    }
+
+    /// Classifies a user part or service URN, without its tech prefix, that the trunk's PBX has sent.
+    ///
+    /// # Errors
+    /// It lacks the trunk's `number_format`, which applies neither to emergency numbers nor to public short numbers.
+    pub fn dialled(self, written: &str) -> Result<Called, Reject> {
+        if let Some(called) = self.special(written) {
+            return Ok(called);
+        }
+        let number = match number_called(written, &self.trunk.identity) {
+            // A queue's name need not have the form of a number.
+            Err(_) if self.trunk.destinations.is_fallout(written) => written.to_owned(),
+            number => number?,
+        };
+        Ok(self.ordinary(number))
+    }
+
+    /// Classifies a number that one of the trunk's targets names, in any format.
+    pub fn target(self, written: &str) -> Called {
+        self.special(written)
+            .unwrap_or_else(|| self.ordinary(self.trunk.identity.number(written).into_owned()))
+    }
+
+    /// The canonical form of a number to which `dial_prefixes` have been applied, if it is known and differs.
+    pub fn canonical(self, number: &str) -> Option<String> {
+        canonical::of(number, || self.national_plan())
+    }
+
+    /// The plan of the trunk's `country`, or else that of its default caller ID or first number.
+    pub fn national_plan(self) -> Option<&'static NationalPlan> {
+        let of_caller_id = || NationalPlan::of_number(&self.resources.default_caller_id(self.trunk));
+        // The default caller ID may be written in national form, or be an extension.
+        let of_number = || {
+            let mut numbers = self.resources.numbers_of(&self.trunk.name).take(NUMBERS_TRIED_MAX);
+            numbers.find_map(|number| NationalPlan::of_number(&number.e164))
+        };
+        self.country().or_else(of_caller_id).or_else(of_number)
+    }
+
+    /// The `country` of the trunk or its tenant. Short numbers are never guessed from the caller ID, since they may be
+    /// extensions.
+    fn country(self) -> Option<&'static NationalPlan> {
+        let of_tenant = || self.resources.tenants.get(self.trunk.tenant.as_ref()?)?.country.as_deref();
+        NationalPlan::of(self.trunk.country.as_deref().or_else(of_tenant)?)
+    }
+
+    /// An emergency number or a public short number.
+    fn special(self, written: &str) -> Option<Called> {
+        let dialled = Dialled::read(written);
+        if let Some(number) = self.emergency_number(&dialled) {
+            return Some(Called { number, canonical: None, kind: NumberKind::Emergency });
+        }
+        let Dialled::Number { digits, .. } = dialled else { return None };
+        let short = canonical::without_service_codes(&digits);
+        if !is_extension(short) || self.has_extension(short) {
+            return None;
+        }
+        let plan = self.country();
+        let is_public = match plan {
+            Some(plan) => plan.is_public_short(short),
+            None => emergency::COMMON.contains(&short),
+        };
+        if !is_public {
+            return None;
+        }
+        let is_toll_free = plan.is_some_and(|plan| plan.is_toll_free(short));
+        let canonical = (short != digits).then(|| short.to_owned());
+        Some(Called {
+            number: digits.into_owned(),
+            canonical,
+            kind: NumberKind::Short { plan, is_toll_free },
+        })
+    }
+
+    fn ordinary(self, number: String) -> Called {
+        let kind = if is_extension(&number) { NumberKind::Extension } else { NumberKind::Public };
+        Called { canonical: self.canonical(&number), number, kind }
+    }
+
+    /// Whether the trunk's own customer has a short number. Another customer's does not count.
+    fn has_extension(self, digits: &str) -> bool {
+        self.trunk.destinations.is_fallout(digits)
+            || self
+                .resources
+                .number(digits)
+                .is_some_and(|number| self.resources.is_customers(self.trunk, number))
+    }
+}
+
+/// Bounds the search for a number that has a country.
+const NUMBERS_TRIED_MAX: usize = 100;

@@ -1,0 +1,250 @@
+//! Classes and canonical forms of dialled numbers. Expected values are those of the national numbering plans.
+
+use crate::fixture::{gateway, name, number, spec, trunk};
+use crate::settings::NumberFormat;
+use crate::{
+    DialPlan, Emergency, Given, ListChange, ListId, ListKind, Party, Pattern, Plan, Rate, Rating, Received,
+    Reject, Resource, Resources, Routing, Tariff, Tenant, Trunk, UnitPrice,
+};
+
+/// A trunk `pbx` with a Dutch number, and a carrier for all numbers.
+fn resources(change: impl FnOnce(&mut Trunk), more: Vec<Resource>) -> Resources {
+    let mut pbx = trunk("pbx", "10.0.0.0/8");
+    change(&mut pbx);
+    let own = vec![
+        Resource::Trunk(Box::new(pbx)),
+        Resource::Number(number("+31201234567", "pbx")),
+        carrier("any", &[]),
+    ];
+    let mut resources = Resources::default();
+    resources.apply([own, more].concat()).unwrap();
+    resources
+}
+
+fn carrier(name: &str, prefixes: &[&str]) -> Resource {
+    Resource::Gateway(Box::new(gateway(name, &format!("sip:{name}.example.net"), prefixes)))
+}
+
+fn emergency(number: &str, gateway: &str) -> Resource {
+    Resource::Emergency(Emergency { numbers: vec![number.into()], gateways: vec![name(gateway)] })
+}
+
+fn tariff(priced: &[&str], blocked: &[&str]) -> Resource {
+    let rate = |prefix: &&str| Rate {
+        prefix: (*prefix).into(),
+        per_minute: UnitPrice(1),
+        blocked: blocked.contains(prefix),
+        ..Rate::default()
+    };
+    let rates = priced.iter().chain(blocked).map(rate).collect();
+    Resource::Tariff(Tariff { name: name("t"), currency: "EUR".into(), rates, ..Tariff::default() })
+}
+
+fn plan(resources: &Resources, called: &str) -> Result<Plan, Reject> {
+    resources.plan(&Party::Trunk { name: name("pbx"), account: None }, called, 1)
+}
+
+/// The Request-URIs without scheme and domain, behind `!` for an emergency call.
+fn route(resources: &Resources, called: &str) -> String {
+    let Ok(plan) = plan(resources, called) else { return "refused".into() };
+    let uris: Vec<_> =
+        plan.targets.iter().map(|target| target.uri[4..].replace(".example.net", "")).collect();
+    format!("{}{}", if plan.emergency { "!" } else { "" }, uris.join(" "))
+}
+
+#[test]
+fn each_way_of_dialling_gives_one_canonical_number() {
+    for (country, expected, spellings) in [
+        (
+            "",
+            "+5352345678",
+            "005352345678 0115352345678 00115352345678 5352345678 005352345678# *67005352345678 +53052345678",
+        ),
+        ("", "+535234567899", "00535234567899 011535234567899"),
+        (
+            "NL",
+            "+31612345678",
+            "0612345678 0031612345678 31612345678 #31#0612345678 00310612345678 +31612345678#",
+        ),
+        ("NL", "+5352345678", "005352345678 0115352345678 5352345678"),
+        ("NL", "+31113234567", "0113234567"),
+        ("NL", "+3190012345678901", "090012345678901"),
+        ("DE", "+31612345678", "0031612345678 31612345678"),
+        ("GB", "+441153456789", "01153456789 441153456789"),
+        ("US", "+16465551234", "6465551234 16465551234 *676465551234"),
+        ("US", "+5352345678", "0115352345678 5352345678"),
+        ("AU", "+12025550100", "001112025550100"),
+        ("JP", "+31612345678", "01031612345678"),
+        ("RU", "+74951234567", "84951234567"),
+        ("RU", "+31612345678", "81031612345678"),
+        ("IT", "+390612345678", "0612345678 00390612345678"),
+        ("IT", "+393931234567", "3931234567 393931234567"),
+        ("IN", "+919876543210", "9876543210 09876543210 919876543210"),
+        // Without a country, an area code or enough digits, a number stays as it is.
+        ("", "0612345678", "0612345678"),
+        ("US", "5550100", "5550100"),
+        ("DE", "4912345", "4912345"),
+        ("NL", "3120", "3120"),
+        ("NL", "*21*0612345678#", "*21*0612345678#"),
+    ] {
+        let trunk = Trunk { country: Some(country.into()), ..Trunk::default() };
+        for spelling in spellings.split(' ') {
+            let called = DialPlan::new(&Resources::default(), &trunk).dialled(spelling).unwrap();
+            assert_eq!((called.canonical(), called.number.as_str()), (expected, spelling), "in {country}");
+        }
+    }
+}
+
+#[test]
+fn rules_routes_and_rates_see_the_canonical_number_and_the_carrier_the_dialled_one() {
+    let more = vec![tariff(&["+31"], &["+31906"]), carrier("mobile", &["+316"])];
+    let mut resources = resources(
+        |pbx| {
+            pbx.tariff = Some(name("t"));
+            pbx.refuse_unrated = true;
+            pbx.settings.destinations.deny_prefixes = vec!["+31900".into()];
+        },
+        more,
+    );
+    let list = ListId { tenant: None, kind: ListKind::Destinations };
+    resources.blocklists.change(&ListChange {
+        list,
+        add: vec![Pattern::parse("+31909*", None).unwrap()],
+        remove: vec![],
+    });
+    for prefix in ["+31", "0031", "31", "0"] {
+        let call = |national: &str| plan(&resources, &format!("{prefix}{national}"));
+        let mobile = call("612345678").unwrap();
+        assert_eq!(mobile.targets[0].uri, format!("sip:{prefix}612345678@mobile.example.net"));
+        assert_eq!(
+            mobile.rating.as_deref().and_then(Rating::canonical).unwrap_or(&mobile.called),
+            "+31612345678"
+        );
+        assert!(matches!(call("9001234567"), Err(Reject::Destination { .. })), "{prefix}");
+        assert!(matches!(call("9061234567"), Err(Reject::RateBlocked { .. })), "{prefix}");
+        assert!(matches!(call("9091234567"), Err(Reject::BlockedDestination { .. })), "{prefix}");
+        assert_eq!(call("201234567").unwrap().targets[0].uri, "sip:+31201234567@127.0.0.2:5080");
+    }
+}
+
+#[test]
+fn a_prefix_in_dialled_form_still_counts_unless_a_canonical_one_is_more_specific() {
+    let more =
+        vec![tariff(&["00", "06", "+31"], &["+53"]), carrier("dialled", &["06"]), carrier("nl", &["+31"])];
+    let resources = resources(|pbx| pbx.tariff = Some(name("t")), more);
+    let rate = |written: &str| {
+        let called = DialPlan::new(&resources, &resources.trunks["pbx"]).target(written);
+        resources.tariffs["t"].price(Routing::drawn(1).leg(&called)).unwrap().destination.unwrap()
+    };
+    assert_eq!(
+        ["0612345678", "0301234567", "004930123456", "005352345678"].map(rate),
+        ["06", "+31", "00", "+53"]
+    );
+    assert_eq!(route(&resources, "0612345678"), "0612345678@dialled 0612345678@nl 0612345678@any");
+}
+
+#[test]
+fn emergency_numbers_need_no_configuration_and_pass_every_rule() {
+    let strict = |pbx: &mut Trunk| {
+        pbx.suspended = true;
+        pbx.settings.identity.number_format = NumberFormat::PlusE164;
+        pbx.settings.destinations.pstn = false;
+        pbx.settings.delivery.max_duration = std::time::Duration::from_secs(60);
+    };
+    let plain = resources(strict, vec![]);
+    for (called, expected) in [
+        ("911", "!911@any"),
+        ("999", "!999@any"),
+        ("*67911", "!911@any"),
+        ("0031112", "!112@any"),
+        ("urn:service:sos", "!112@any"),
+        ("15", "refused"),
+    ] {
+        assert_eq!(route(&plain, called), expected, "{called}");
+    }
+    assert!(plan(&plain, "112").unwrap().max_duration.as_secs() >= 3_600);
+    let listed = resources(strict, vec![carrier("psap", &["+999"]), emergency("15", "psap")]);
+    for (called, expected) in [("15", "!15@psap"), ("112", "!112@psap 112@any"), ("999", "refused")] {
+        assert_eq!(route(&listed, called), expected, "{called}");
+    }
+}
+
+#[test]
+fn an_emergency_call_from_an_extension_presents_the_trunks_number() {
+    let resources = resources(|_| {}, vec![emergency("112", "any")]);
+    let shown = |called: &str, user: &str| {
+        let from = Given { user, display: None };
+        let received =
+            Received { pai: None, rpid: None, preferred: [None; 2], from, to_user: called, privacy: None };
+        DialPlan::new(&resources, &resources.trunks["pbx"]).emergency_caller(called, &received).number
+    };
+    assert_eq!(shown("112", "204"), "+31201234567");
+    assert_eq!(shown("112", "+31307654321"), "+31307654321");
+    assert_eq!(shown("911", "+31307654321"), "+31201234567");
+}
+
+#[test]
+fn a_country_brings_its_emergency_numbers_and_public_short_numbers() {
+    for (country, called, expected) in [
+        ("NZ", "111", "!111@any"),
+        ("FR", "15", "!15@any"),
+        ("IN", "100", "!100@any"),
+        ("US", "urn:service:sos", "!911@us 911@any"),
+        ("US", "988", "988@us 988@any"),
+        ("US", "211", "211@us 211@any"),
+        ("DE", "116117", "116117@any"),
+        ("GB", "111", "111@any"),
+        ("DE", "988", "refused"),
+        ("US", "110", "refused"),
+        ("US", "2001", "refused"),
+    ] {
+        let tenant = Tenant { name: name("acme"), country: Some(country.into()), ..Tenant::default() };
+        let resources = resources(
+            |pbx| {
+                pbx.tenant = Some(name("acme"));
+                pbx.settings.identity.number_format = NumberFormat::E164;
+                pbx.settings.destinations.allow_countries = vec![country.into()];
+                pbx.settings.destinations.deny_prefixes = vec!["+98".into()];
+            },
+            vec![Resource::Tenant(tenant), carrier("us", &["+1"])],
+        );
+        assert_eq!(route(&resources, called), expected, "{called} in {country}");
+        assert!(!expected.starts_with('!') || DialPlan::may_be_emergency(&resources, called), "{called}");
+    }
+}
+
+#[test]
+fn only_the_customers_own_extension_hides_a_public_short_number() {
+    let other = Resource::Trunk(Box::new(trunk("other", "172.16.0.0/12")));
+    let extensions = [("+211", "pbx"), ("+911", "pbx"), ("+988", "other"), ("+112", "other")];
+    let more =
+        extensions.into_iter().map(|(e164, owner)| Resource::Number(number(e164, owner))).chain([other]);
+    let resources = resources(|pbx| pbx.country = Some("US".into()), more.collect());
+    assert_eq!(
+        ["211", "911", "988", "112"].map(|called| route(&resources, called)),
+        ["+211@127.0.0.2:5080", "!911@any", "988@any", "!112@any"]
+    );
+}
+
+#[test]
+fn a_forwarded_leg_is_classified_like_a_dialled_one() {
+    let resources = resources(
+        |pbx| {
+            pbx.country = Some("NL".into());
+            pbx.tariff = Some(name("t"));
+            pbx.refuse_unrated = true;
+            pbx.settings.delivery.targets = ["005352345678", "1888", "0612345678", "116111", "112"]
+                .map(|to| spec(&format!("sip:{to}@any.example.net")))
+                .into();
+        },
+        vec![tariff(&["+31"], &["+53"])],
+    );
+    let plan = resources.plan(&Party::Gateway { name: name("any") }, "+31201234567", 1).unwrap();
+    let legs = plan.targets.into_iter().map(|target| target.forwarded.unwrap());
+    let legs: Vec<_> = legs.map(|leg| (leg.called, *leg.rating.unwrap())).collect();
+    let mobile = Rating::Canonical("+31612345678".into());
+    assert_eq!(
+        legs,
+        [("0612345678".into(), mobile), ("116111".into(), Rating::Exempt), ("112".into(), Rating::Exempt)]
+    );
+}
