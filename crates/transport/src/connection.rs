@@ -355,7 +355,7 @@ impl Connection {
         if known && !state.known {
             state.known = true;
             drop(state);
-            lock(&shared.table).promote(self);
+            lock(&shared.table).promote(&shared.limits, self);
         }
         result
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Bounds on connections. A *stranger* is a connection on which no message of a known source has come yet.
 #[derive(Clone, Copy, Debug)]
 pub struct StreamLimits {
-    /// Open connections in all.
+    /// Open connections in all, without a small reserve for new ones.
     pub connections_max: usize,
     /// Strangers' connections in all; the oldest makes room for the newest.
     pub strangers_max: usize,

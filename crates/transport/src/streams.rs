@@ -307,11 +307,7 @@ impl Shared {
     /// Takes in an accepted connection, the oldest stranger making room where there is none.
     fn admit(self: &Arc<Shared>, stream: Box<dyn Stream>, peer: Peer, far: FarEnd) {
         let mut table = lock(&self.table);
-        let Some(leaving) = table.make_room(&self.limits, peer.remote.ip()) else {
-            Counters::count(&self.counters.evicted);
-            return;
-        };
-        for connection in leaving {
+        for connection in table.make_room(&self.limits, peer.remote.ip()) {
             Counters::count(&self.counters.evicted);
             table.remove(&connection);
             connection.close();

@@ -19,6 +19,10 @@ pub(crate) struct Table {
     strangers_by_address: BTreeMap<IpAddr, BTreeSet<u64>>,
 }
 
+/// The connections that are accepted beyond `connections_max`, since a new one may bring an emergency call. The oldest of
+/// them makes room for the newest.
+const RESERVE: usize = 64;
+
 impl Table {
     /// The id for a new connection.
     pub(crate) fn draw(&mut self) -> u64 {
@@ -26,9 +30,8 @@ impl Table {
         self.last
     }
 
-    /// The oldest strangers that must go before one more from `address` may come in; `None` if even that
-    /// makes no room.
-    pub(crate) fn make_room(&self, limits: &StreamLimits, address: IpAddr) -> Option<Vec<Arc<Connection>>> {
+    /// The oldest strangers that must go before one more from `address` may come in.
+    pub(crate) fn make_room(&self, limits: &StreamLimits, address: IpAddr) -> Vec<Arc<Connection>> {
         let mut out: Vec<u64> = Vec::new();
         let same = self.strangers_by_address.get(&neighbourhood(address));
         if let Some(same) = same.filter(|same| same.len() >= limits.strangers_per_address_max) {
@@ -36,10 +39,10 @@ impl Table {
         } else if self.strangers.len() >= limits.strangers_max {
             out.extend(self.strangers.first());
         }
-        if self.by_id.len() >= limits.connections_max && out.is_empty() {
-            out.push(*self.strangers.first()?);
+        if self.by_id.len() >= limits.connections_max && self.strangers.len() >= RESERVE && out.is_empty() {
+            out.extend(self.strangers.first());
         }
-        Some(out.iter().filter_map(|id| self.by_id.get(id).cloned()).collect())
+        out.iter().filter_map(|id| self.by_id.get(id).cloned()).collect()
     }
 
     /// Takes in a connection.
@@ -54,8 +57,14 @@ impl Table {
         self.by_id.insert(id, connection);
     }
 
-    /// A message of a known source came on it: it no longer has to make room for others.
-    pub(crate) fn promote(&mut self, connection: &Connection) {
+    /// A message of a known source came on it: it no longer has to make room for others, unless it is in the reserve.
+    pub(crate) fn promote(&mut self, limits: &StreamLimits, connection: &Connection) {
+        if self.by_id.len() - self.strangers.len() < limits.connections_max {
+            self.remove_stranger(connection);
+        }
+    }
+
+    fn remove_stranger(&mut self, connection: &Connection) {
         if !self.strangers.remove(&connection.id) {
             return;
         }
@@ -70,7 +79,7 @@ impl Table {
 
     /// Forgets a connection.
     pub(crate) fn remove(&mut self, connection: &Connection) {
-        self.promote(connection);
+        self.remove_stranger(connection);
         self.by_id.remove(&connection.id);
         self.by_peer.remove(&(connection.local, connection.remote, connection.id));
     }

@@ -185,3 +185,20 @@ async fn nonsense_closes_its_stream_after_what_was_said_of_it() {
     assert_eq!(peer.read().await, b"400", "the sink's answer leaves first");
     assert_eq!(peer.read().await, b"");
 }
+
+/// Its first request may be an emergency call.
+#[tokio::test(start_paused = true)]
+async fn a_new_connection_is_served_when_known_peers_hold_all_others() {
+    let mut world = World::start(StreamLimits { connections_max: 4, ..StreamLimits::default() });
+    let mut peers = Vec::new();
+    for port in 1..=200 {
+        let mut peer = world.connect(at(&format!("192.0.2.1:{port}"))).await;
+        peer.write(&message("hello")).await;
+        while !matches!(world.heard().await, Heard::Message(..)) {}
+        peers.push(peer);
+    }
+    assert_eq!(world.streams.open().0, 4 + 64);
+    assert_eq!(peers[4].read().await, b"", "the oldest connection of the reserve is closed");
+    peers[0].write(b"\r\n\r\n").await;
+    assert_eq!(peers[0].read().await, b"\r\n");
+}
