@@ -77,13 +77,7 @@ impl State {
             Command::Drain { node, until } => outcome(self.drain(*node, *until, deltas)),
             Command::Resume(node) => outcome(self.resume(*node, deltas)),
             Command::Remove(node) => outcome(self.remove(*node, deltas)),
-            Command::RaiseVersion(to) => {
-                let raised = self.raise_version(*to);
-                if raised.is_ok() {
-                    third_release::adopt(self, deltas);
-                }
-                outcome(raised)
-            }
+            Command::RaiseVersion(to) => outcome(self.upgrade(*to, deltas)),
             Command::Register(register) => Outcome::Registered(self.register(batch.node, register)),
             Command::RegistrationUpdate(enrol) => outcome(self.enrol(batch.node, enrol)),
             Command::Restore(backup) => outcome(self.restore(backup, deltas)),
@@ -211,6 +205,19 @@ impl State {
             Edit::Delete(_, kind, name) => Outcome::Deleted(self.delete(*kind, name, deltas)),
             Edit::DeleteNumbers(_, numbers) => Outcome::Deleted(self.delete_numbers(numbers, deltas)),
         }
+    }
+
+    /// Raises the version, and keeps the meaning of the resources.
+    fn upgrade(&mut self, to: u32, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
+        let sinks = self.version().upgraded_sinks(&self.resources);
+        self.raise_version(to)?;
+        third_release::adopt(self, deltas);
+        // Release 0.3 applies the step to its own version too, and rewrites nothing.
+        if to > super::version::THIRD && !sinks.is_empty() {
+            // A sink that is stored already refers to nothing, so it is not refused.
+            drop(self.put(&sinks, deltas));
+        }
+        Ok(())
     }
 
     fn put(

@@ -65,7 +65,11 @@ impl Restore {
     /// # Errors
     /// The bytes are not a whole backup that this program knows.
     pub fn read(bytes: &[u8]) -> Result<Restore, SnapshotError> {
-        let (label, state) = State::from_snapshot(bytes)?;
+        let (label, mut state) = State::from_snapshot(bytes)?;
+        let sinks = state.version().upgraded_sinks(&state.resources);
+        if !sinks.is_empty() {
+            Arc::make_mut(&mut state.resources).apply(sinks).map_err(|_| SnapshotError::Damaged(0))?;
+        }
         let domain = match label.strip_prefix(LABEL) {
             Some([]) => None,
             Some([b' ', domain @ ..]) => Some(String::from_utf8_lossy(domain).into_owned()),

@@ -35,6 +35,7 @@ mod spending;
 mod stage;
 mod step;
 mod third_release;
+mod upgrade;
 mod users;
 mod version;
 mod windows;

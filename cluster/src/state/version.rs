@@ -62,6 +62,8 @@ gates! {
     THIRD {
         /// Whether resources, calls and CDRs are stored with numbered fields.
         has_numbered_fields,
+        /// Whether a sink's `sslmode=require` accepts any certificate, as in libpq. Before, it meant `verify-full`.
+        has_libpq_sslmode,
         /// Whether prompts can be uploaded.
         has_prompts,
         /// Whether every leg that a trunk forwards is billed to it.

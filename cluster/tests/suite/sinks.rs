@@ -155,3 +155,54 @@ fn no_sink_is_taken_while_a_node_knows_none() {
     let refused = crew.state.version().can_read(&[sink("billing", Start::First)]);
     assert_eq!(refused, Err(ApplyError::NewKind { name: "billing".to_owned() }));
 }
+
+fn database(connection: &str) -> Destination {
+    Destination::Postgres { connection: connection.to_owned(), table: "calls".to_owned(), password: None }
+}
+
+/// A cluster at version 13 whose sink has this connection.
+fn old_crew(connection: &str) -> Crew {
+    let mut crew = crew(1);
+    let sink = Sink { to: database(connection), ..Sink::clone(&crew.state.resources().sinks["billing"]) };
+    let put = Command::PutResources(vec![Resource::Sink(Box::new(sink))]);
+    assert!(matches!(crew.say(1, put), Outcome::Put(Ok(_))));
+    crew
+}
+
+/// The sink's destination as it is stored, as it is delivered to, and as a backup restores it.
+fn destinations(state: &State) -> [Destination; 3] {
+    let stored = &state.resources().sinks["billing"];
+    let backup = Restore::read(&state.backup().flatten().collect::<Vec<u8>>()).unwrap();
+    [stored, &state.version().sink_in_effect(stored), &backup.resources().sinks["billing"]]
+        .map(|sink| sink.to.clone())
+}
+
+#[test]
+fn a_sink_of_version_13_verifies_its_server_during_and_after_the_upgrade() {
+    for (old, new) in [
+        (
+            "host=h sslmode=require channel_binding=require",
+            "host=h sslmode=verify-full channel_binding=require",
+        ),
+        ("sslmode = 'require' host=h", "sslmode = 'verify-full' host=h"),
+        ("postgres://h/d?sslmode=require&user=u", "postgres://h/d?sslmode=verify-full&user=u"),
+        ("host=h sslmode=prefer user=require", "host=h sslmode=prefer user=require"),
+    ] {
+        let mut crew = old_crew(old);
+        calls(&mut crew, 2);
+        crew.say(1, report(&crew, SinkStep::Delivered(2)));
+        assert_eq!(destinations(&crew.state), [old, new, new].map(database));
+        assert_eq!(crew.say(1, Command::RaiseVersion(15)), Outcome::Done);
+        assert_eq!(destinations(&crew.state), [new; 3].map(database));
+        assert_eq!(known(&crew.state), (2, 0, false));
+    }
+}
+
+#[test]
+fn a_sink_that_has_run_at_version_14_keeps_its_sslmode() {
+    let mut crew = old_crew("host=h sslmode=require");
+    for version in [14, 15] {
+        assert_eq!(crew.say(1, Command::RaiseVersion(version)), Outcome::Done);
+        assert_eq!(destinations(&crew.state), ["host=h sslmode=require"; 3].map(database));
+    }
+}

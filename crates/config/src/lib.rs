@@ -257,6 +257,7 @@ fn judge(loaded: &Loaded, problems: &mut Problems<'_>) {
     checks::resources(loaded, problems);
     routes::check(loaded, problems);
     weak_passwords::check(loaded, problems);
+    postgres::check_verification(loaded, problems);
     for (file, node, tree) in &loaded.nodes {
         checks::node(*file, node, tree, problems);
     }

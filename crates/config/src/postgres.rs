@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use trunk::SinkTls;
+use trunk::{Destination, Resource, SinkTls};
 
 use crate::field::clip;
+use crate::load::Loaded;
+use crate::problem::Problems;
 use crate::sink::{no, unescape};
 use crate::visit::Complaint;
 use crate::{nearest, rules};
@@ -88,6 +90,24 @@ impl Connection {
         let servers = take_servers(&mut parameters)?;
         let (ssl_mode, files) = take_tls(&mut parameters)?;
         Ok(Connection { servers, ssl_mode, files, parameters })
+    }
+}
+
+/// Warns of each sink that demands TLS and accepts any certificate.
+pub(crate) fn check_verification(loaded: &Loaded, problems: &mut Problems<'_>) {
+    for item in &loaded.items {
+        if let Resource::Sink(sink) = &item.resource
+            && let Destination::Postgres { connection, .. } = &sink.to
+            && let Ok(connection) = Connection::read(connection)
+            && connection.ssl_mode == SslMode::Require
+            && connection.files.ca.is_none()
+        {
+            let message = "`sslmode=require` does not verify the server's certificate, so another server can get the \
+                           password and the records";
+            let hint = "write `sslmode=verify-full`, with `sslrootcert` for a private CA";
+            let span = item.node.span_at(&["postgres"], None);
+            problems.warning(item.file, &span, message.to_owned(), Some(hint.to_owned()));
+        }
     }
 }
 
@@ -277,6 +297,21 @@ mod tests {
         assert_eq!(servers("postgresql://%2Fvar%2Flib%2Fpostgresql/dbname"), ["/var/lib/postgresql 5432"]);
         assert_eq!(servers("host=a,b port=7"), ["a 7", "b 7"]);
         assert_eq!(servers("hostaddr=192.0.2.1"), ["192.0.2.1 5432"]);
+    }
+
+    #[test]
+    fn tls_without_verification_gets_a_warning() {
+        for (connection, warns) in [
+            ("host=h sslmode=require", true),
+            ("postgres://h/d?ssl=true", true),
+            ("host=h sslmode=require sslrootcert=/ca.pem", false),
+            ("host=h sslmode=verify-full", false),
+        ] {
+            let text = format!("[[sink]]\nname = \"s\"\npostgres = \"{connection}\"");
+            let checked = crate::check(&[crate::Source { path: String::new(), text }]);
+            let has_warning = checked.problems.iter().any(|it| it.to_string().contains("verify-full"));
+            assert_eq!((has_warning, checked.has_errors()), (warns, false), "{connection}");
+        }
     }
 
     #[test]

@@ -117,7 +117,10 @@ impl Keeper {
             for (name, sink) in &state.resources().sinks {
                 match (state.deliverer(name), state.sink(name)) {
                     (Some(node), Some(progress)) if node == own => {
-                        duties.insert(name.clone(), Duty { sink: sink.clone(), born: progress.born });
+                        duties.insert(
+                            name.clone(),
+                            Duty { sink: state.version().sink_in_effect(sink), born: progress.born },
+                        );
                     }
                     _ => others.push(sink.clone()),
                 }

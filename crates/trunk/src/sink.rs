@@ -134,6 +134,24 @@ impl Sink {
         Some(if files.ca.is_some() { "ca" } else { "certificate" }.to_owned())
     }
 
+    /// The sink with `sslmode=verify-full` in place of `sslmode=require`, which had that meaning before version 14.
+    /// `None` if it has no such parameter.
+    pub fn with_require_as_verify_full(&self) -> Option<Sink> {
+        let mut sink = self.clone();
+        let Destination::Postgres { connection, .. } = &mut sink.to else { return None };
+        // Only programs with libpq's meaning of `require` know this parameter.
+        if connection.contains("sslrootcert") {
+            return None;
+        }
+        let upgraded = |after_key: &str| {
+            let value = after_key.trim_start().strip_prefix('=')?.trim_start().trim_start_matches('\'');
+            value.starts_with("require").then(|| after_key.replacen("require", "verify-full", 1))
+        };
+        let parts = connection.split("sslmode").map(|part| upgraded(part).unwrap_or_else(|| part.to_owned()));
+        *connection = parts.collect::<Vec<_>>().join("sslmode");
+        (sink != *self).then_some(sink)
+    }
+
     /// Its passwords, each with the key that it is written under.
     pub fn secrets(&self) -> impl Iterator<Item = (&'static str, &Secret)> {
         let (password, secret) = match &self.to {
