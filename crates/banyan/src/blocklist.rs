@@ -132,7 +132,7 @@ fn load(client: &Client, args: &LoadArgs) -> Result {
 
 fn show(client: &Client, args: &ShowArgs) -> Result {
     const COLUMNS: &[Column] = &[column("ENTRY", "entry")];
-    let mut listing = output::Listing::new(args.list.output, COLUMNS)?;
+    let mut listing = output::Listing::new("blocklist", args.list.output, COLUMNS)?;
     let (mut after, mut left) = (args.after.clone(), args.limit.unwrap_or(usize::MAX));
     while left > 0 && !listing.is_closed() {
         let limit = left.min(PAGE).to_string();
@@ -165,7 +165,7 @@ fn path(list: &List, query: &[(&str, Option<&str>)]) -> String {
 
 fn report(list: &List, answer: &Value, remark: &str) -> Result {
     if list.output != Format::Table {
-        return output::item(answer, list.output, &[]);
+        return output::item("blocklist_change", answer, list.output, &[]);
     }
     let count = |key: &str| answer.get(key).and_then(Value::as_u64).unwrap_or_default();
     let (added, removed, total) = (count("added"), count("removed"), count("total"));

@@ -17,7 +17,7 @@ pub fn calls(client: &Client, watch: bool, format: Format) -> Result {
         let answer = client.get("/v1/calls")?;
         let items = answer.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
         if !watch {
-            return output::list(&items, format, CALLS);
+            return output::list("calls", &items, format, CALLS);
         }
         match format {
             // Clears the screen and goes home, as `watch` does.
@@ -30,7 +30,7 @@ pub fn calls(client: &Client, watch: bool, format: Format) -> Result {
             }
             // One line for each list.
             Format::Json => say(&Value::Array(items).to_string()),
-            Format::Csv | Format::Toml => output::list(&items, format, CALLS)?,
+            Format::Csv | Format::Toml => output::list("calls", &items, format, CALLS)?,
         }
         sleep(Duration::from_secs(1));
     }
@@ -41,7 +41,7 @@ pub fn call(client: &Client, command: &CallCommand) -> Result {
     match command {
         CallCommand::Show { id, output: format } => {
             match client.find(&format!("/v1/calls/{}", escape(id)))? {
-                Some(call) => output::item(&call, *format, CALLS),
+                Some(call) => output::item("calls", &call, *format, CALLS),
                 None => Err(gone(id)),
             }
         }

@@ -23,7 +23,7 @@ pub fn doctor(client: &Client, trunk: &str, format: Format) -> Result {
     let findings = answer.get("findings").and_then(Value::as_array).cloned().unwrap_or_default();
     match format {
         Format::Table => say(&findings.iter().map(told).collect::<String>()),
-        other => output::list(&findings, other, FINDINGS)?,
+        other => output::list("doctor", &findings, other, FINDINGS)?,
     }
     match answer.get("well").and_then(Value::as_bool) {
         Some(false) => Err(Failure::Said(1)),

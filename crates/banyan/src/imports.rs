@@ -176,7 +176,7 @@ fn import(
         send(client, &format!("/v1/import/{what}?{}", query.collect::<Vec<_>>().join("&")), &args.file)?;
     let name = args.file.display().to_string();
     match args.output {
-        Format::Json => output::item(&report, Format::Json, &[])?,
+        Format::Json => output::item("import", &report, Format::Json, &[])?,
         _ => print(&report, &name, summary),
     }
     match report.get("status") {

@@ -9,6 +9,7 @@ mod blocklist;
 mod calls;
 mod cli;
 mod client;
+mod csv_columns;
 mod demo;
 mod doctor;
 #[cfg(test)]

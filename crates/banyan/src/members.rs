@@ -18,7 +18,7 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
     match command {
         NodeCommand::Status { node: None, output } => status(client, *output),
         NodeCommand::Status { node: Some(node), output } => match client.find(&path(node, ""))? {
-            Some(found) => output::item(&found, *output, COLUMNS),
+            Some(found) => output::item("nodes", &found, *output, COLUMNS),
             None => Err(unknown(node)),
         },
         NodeCommand::Join { node, report } => join(client, node, *report),
@@ -71,8 +71,8 @@ fn status(client: &Client, format: Format) -> Result {
                 ));
             }
         }
-        Format::Json => output::item(&status, format, COLUMNS)?,
-        Format::Csv | Format::Toml => output::list(&nodes, format, COLUMNS)?,
+        Format::Json => output::item("nodes", &status, format, COLUMNS)?,
+        Format::Csv | Format::Toml => output::list("nodes", &nodes, format, COLUMNS)?,
     }
     // Scripts ask this before they go on.
     if status.get("quorum").and_then(Value::as_bool) == Some(true) { Ok(()) } else { Err(Failure::Said(1)) }

@@ -6,6 +6,7 @@ use comfy_table::{Table, presets};
 use serde_json::Value;
 
 use crate::cli::Format;
+use crate::csv_columns::header;
 use crate::failure::{Failure, Result};
 
 /// A column of a table.
@@ -16,12 +17,12 @@ pub struct Column {
     pub path: &'static str,
 }
 
-/// Prints a list. A closed pipe is no failure: `| head` has seen enough.
-pub fn list(items: &[Value], format: Format, columns: &[Column]) -> Result {
+/// Prints a list; `name` is that of its line in `csv_columns.txt`. A closed pipe is no failure: `| head` has seen enough.
+pub fn list(name: &str, items: &[Value], format: Format, columns: &[Column]) -> Result {
     let text = match format {
         Format::Table => table(items, columns),
         Format::Json => json(&Value::Array(items.to_vec())),
-        Format::Csv => csv(items, columns),
+        Format::Csv => csv(name, items, columns),
         Format::Toml => return Err(Failure::Usage("-o toml works for resources and profiles".to_owned())),
     };
     say(&text);
@@ -29,11 +30,11 @@ pub fn list(items: &[Value], format: Format, columns: &[Column]) -> Result {
 }
 
 /// Prints one thing.
-pub fn item(item: &Value, format: Format, columns: &[Column]) -> Result {
+pub fn item(name: &str, item: &Value, format: Format, columns: &[Column]) -> Result {
     let text = match format {
         Format::Table => fields(item),
         Format::Json => json(item),
-        Format::Csv => csv(std::slice::from_ref(item), columns),
+        Format::Csv => csv(name, std::slice::from_ref(item), columns),
         Format::Toml => return Err(Failure::Usage("-o toml works for resources and profiles".to_owned())),
     };
     say(&text);
@@ -92,17 +93,9 @@ fn flatten(prefix: &str, value: &Value, rows: &mut Vec<(String, String)>) {
     }
 }
 
-fn csv(items: &[Value], columns: &[Column]) -> String {
-    let names = names(items.first(), columns);
+fn csv(name: &str, items: &[Value], columns: &[Column]) -> String {
+    let names = header(name, items.first(), columns);
     items.iter().fold(row(&names, quoted), |out, item| out + &row(&names, |name| cell_csv(item.get(name))))
-}
-
-/// The columns of a table are for people; a file has every field.
-fn names(first: Option<&Value>, columns: &[Column]) -> Vec<String> {
-    match first.and_then(Value::as_object) {
-        Some(first) => first.keys().cloned().collect(),
-        None => columns.iter().map(|column| column.path.to_owned()).collect(),
-    }
 }
 
 fn row(names: &[String], cell: impl Fn(&str) -> String) -> String {
@@ -111,6 +104,7 @@ fn row(names: &[String], cell: impl Fn(&str) -> String) -> String {
 
 /// A list that is printed as it comes.
 pub struct Listing<'a> {
+    name: &'a str,
     out: io::BufWriter<io::Stdout>,
     format: Format,
     columns: &'a [Column],
@@ -125,12 +119,13 @@ pub struct Listing<'a> {
 
 impl<'a> Listing<'a> {
     /// A list without items yet.
-    pub fn new(format: Format, columns: &'a [Column]) -> Result<Listing<'a>> {
+    pub fn new(name: &'a str, format: Format, columns: &'a [Column]) -> Result<Listing<'a>> {
         if format == Format::Toml {
             return Err(Failure::Usage("-o toml works for resources and profiles".to_owned()));
         }
         let out = io::BufWriter::with_capacity(64 << 10, io::stdout());
         Ok(Listing {
+            name,
             out,
             format,
             columns,
@@ -153,7 +148,7 @@ impl<'a> Listing<'a> {
             self.table_row(item)
         } else if self.format == Format::Csv {
             let header = if self.count == 0 {
-                self.names = names(Some(item), self.columns);
+                self.names = header(self.name, Some(item), self.columns);
                 row(&self.names, quoted)
             } else {
                 String::new()
@@ -172,7 +167,7 @@ impl<'a> Listing<'a> {
         let text = match (self.format, self.count) {
             (Format::Table, _) if self.widths.is_empty() => table(&self.first, self.columns),
             (Format::Table, _) => String::new(),
-            (Format::Csv, 0) => csv(&[], self.columns),
+            (Format::Csv, 0) => csv(self.name, &[], self.columns),
             (Format::Csv, _) => String::new(),
             (_, 0) => "[]\n".to_owned(),
             _ => "\n]\n".to_owned(),
@@ -275,14 +270,14 @@ mod tests {
         ];
         let expected = "from,to,name,n\n'=cmd(),+31201234567,\"a \"\"b\"\", c\",-5.5\n'+1+cmd(),-5,\"a\nb\",\n\
                         '@a,'+,'\t=1,\"[\"\"a\"\",\"\"b\"\"]\"\n";
-        assert_eq!(csv(&items, &[]), expected);
+        assert_eq!(csv("", &items, &[]), expected);
     }
 
     #[test]
     fn an_empty_list_is_an_array_and_a_header() {
         let columns = [Column { title: "NAME", path: "name" }];
         assert_eq!(json(&Value::Array(Vec::new())), "[]");
-        assert_eq!(csv(&[], &columns), "name\n");
+        assert_eq!(csv("regions", &[], &columns), "name,signalling,media\n");
         assert_eq!(table(&[], &columns), "NAME\n");
     }
 

@@ -30,7 +30,7 @@ pub fn plan(args: &PlanArgs) -> Result {
     let plan = Plan::of(channels(&args.expected), args.cores).with(args);
     match args.output {
         Format::Table => output::say(&plan.table()),
-        format => output::item(&plan.json(&args.expected), format, &[])?,
+        format => output::item("plan", &plan.json(&args.expected), format, &[])?,
     }
     Ok(())
 }

@@ -69,18 +69,19 @@ pub fn prompt(client: &Client, command: &PromptCommand) -> Result {
             let own = file.file_name().unwrap_or_default().to_string_lossy();
             let path = path(Some(name.as_deref().unwrap_or(&own)), options.tenant.as_deref());
             let stored = client.upload(&path, "audio/wav", &converted(file)?, api::BODY_MAX)?;
-            output::item(&stored, options.output, COLUMNS)
+            output::item("prompts", &stored, options.output, COLUMNS)
         }
         PromptCommand::List(options) => {
             let answer = client.get(&path(None, options.tenant.as_deref()))?;
             let items = answer.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
-            output::list(&items, options.output, COLUMNS)
+            output::list("prompts", &items, options.output, COLUMNS)
         }
         PromptCommand::Get { name, file, tenant } => {
             fs::write(file, client.download(&path(Some(name), tenant.as_deref()))?)
                 .map_err(|error| Failure::No(format!("cannot write {}: {error}", file.display())))
         }
         PromptCommand::Delete { name, options } => output::item(
+            "prompts",
             &client.delete(&path(Some(name), options.tenant.as_deref()))?,
             options.output,
             COLUMNS,

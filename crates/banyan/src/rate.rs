@@ -36,7 +36,7 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
         true
     })?;
     if args.output != Format::Table || !differing.is_empty() {
-        output::list(&differing, args.output, COLUMNS)?;
+        output::list("rate", &differing, args.output, COLUMNS)?;
     }
     eprintln!("{count} records, {} of them would cost something else", differing.len());
     for (currency, [then, now]) in sums {

@@ -19,7 +19,7 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
             items.push(item);
             true
         })?;
-        output::list(&items, args.output, columns)?;
+        output::list("cdrs", &items, args.output, columns)?;
         if let (true, Some(number)) = (items.is_empty(), &args.number) {
             eprintln!(
                 "No call of {number} ended then. One that still runs, or was not let in, has no record: \
@@ -31,7 +31,7 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
         }
         return Ok(());
     }
-    let mut listing = Listing::new(args.output, columns)?;
+    let mut listing = Listing::new("cdrs", args.output, columns)?;
     each(client, args, &mut |item| {
         listing.push(&item);
         !listing.is_closed()

@@ -166,7 +166,7 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
             }
             Ok(())
         }
-        format => output::list(&results, format, APPLIED),
+        format => output::list("apply", &results, format, APPLIED),
     }
 }
 
@@ -214,13 +214,13 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
             eprintln!("node {node} does not answer: what it knows is not in this list");
         }
         let items = items.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
-        return output::list(&items, args.output, kind.columns);
+        return output::list(kind.name, &items, args.output, kind.columns);
     };
     if kind.name == "tariffs" && args.output == Format::Csv {
         return crate::imports::export_tariff(client, name);
     }
     match client.find(&format!("/v1/{}/{}", kind.name, escape(name)))? {
-        Some(found) => output::item(&found, args.output, kind.columns),
+        Some(found) => output::item(kind.name, &found, args.output, kind.columns),
         None => Err(Failure::No(format!(
             "no {} is called {name}; `banyan get {}` lists them",
             args.kind, kind.name
@@ -236,9 +236,9 @@ pub fn list(client: &Client, args: &GetArgs, kind: &Kind) -> Result {
             eprintln!("no [{}] table has been applied", kind.name);
             return Ok(());
         };
-        return output::item(&found, Format::Table, &[]);
+        return output::item(kind.name, &found, Format::Table, &[]);
     }
-    let mut listing = output::Listing::new(args.output, kind.columns)?;
+    let mut listing = output::Listing::new(kind.name, args.output, kind.columns)?;
     let limit = args.limit.map(|limit| format!("limit={limit}"));
     let filters = crate::numbers::query(args);
     let balances =
@@ -298,7 +298,9 @@ pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Resu
         return Err(Failure::Usage("describe knows trunk, gateway, number, sink and tenant".to_owned()));
     }
     match client.find(&format!("/v1/{}/{}?describe=true", kind.name, escape(name)))? {
-        Some(found) => output::item(&found, if report.is_json() { Format::Json } else { Format::Table }, &[]),
+        Some(found) => {
+            output::item(kind.name, &found, if report.is_json() { Format::Json } else { Format::Table }, &[])
+        }
         None => Err(Failure::No(format!("{name} is not there; `banyan get {}` lists what is", kind.name))),
     }
 }
@@ -442,7 +444,8 @@ pub const CALLS: &[Column] = &[
     column("STARTED", "started_at"),
     column("ANSWERED", "answered_at"),
 ];
-const KINDS: &[Kind] = &[
+/// All kinds.
+pub const KINDS: &[Kind] = &[
     Kind {
         name: "tenants",
         singular: "tenant",

@@ -40,11 +40,11 @@ pub fn route(
                 say(&format!("{}: {}", text("number"), text("result")));
             }
             if !targets.is_empty() {
-                output::list(&targets, format, TARGETS)?;
+                output::list("route", &targets, format, TARGETS)?;
             }
         }
-        Format::Json => output::item(&answer, format, TARGETS)?,
-        other => output::list(&targets, other, TARGETS)?,
+        Format::Json => output::item("route", &answer, format, TARGETS)?,
+        other => output::list("route", &targets, other, TARGETS)?,
     }
     if answer.get("refused").is_some_and(Value::is_null) { Ok(()) } else { Err(Failure::Said(1)) }
 }

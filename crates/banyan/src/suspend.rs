@@ -54,7 +54,7 @@ fn order(client: &Client, Customer { kind, name, output }: &Customer, action: &s
         eprintln!("warning: its tenant is suspended, so its calls are still rejected");
     }
     if *output != Format::Table {
-        return output::item(&answer, *output, &[]);
+        return output::item("suspend", &answer, *output, &[]);
     }
     say(&format!("{kind} {name} {done}"));
     Ok(())

@@ -14,7 +14,7 @@ pub fn token(client: &Client, command: &TokenCommand) -> Result {
         TokenCommand::Create { name, role, tenant, expires, output } => {
             let body = json!({"name": name, "role": role.word(), "tenant": tenant, "expires": expires});
             let made = client.post("/v1/tokens", "application/json", body.to_string().as_bytes())?;
-            output::item(&made, *output, &[])?;
+            output::item("tokens", &made, *output, &[])?;
             if *output == Format::Table {
                 eprintln!("The secret is not shown again: --token and BANYAN_TOKEN take it.");
             }
@@ -23,7 +23,7 @@ pub fn token(client: &Client, command: &TokenCommand) -> Result {
         TokenCommand::List { output } => {
             let answer = client.get("/v1/tokens")?;
             let items = answer.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
-            output::list(&items, *output, COLUMNS)
+            output::list("tokens", &items, *output, COLUMNS)
         }
         TokenCommand::Revoke { name, report } => {
             client.delete(&format!("/v1/tokens/{}", escape(name)))?;

@@ -107,7 +107,7 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
     };
     let columns: Vec<Column> =
         GROUPS.into_iter().filter(|it| is_by(it.path)).chain(FIGURES.into_iter().filter(is_shown)).collect();
-    output::list(items, args.output, &columns)?;
+    output::list("usage", items, args.output, &columns)?;
     let count = |key: &str| items.iter().filter_map(|item| item[key].as_u64()).sum::<u64>();
     if count("unrated") > 0 {
         eprintln!(
@@ -133,7 +133,7 @@ pub fn statement(client: &Client, args: &StatementArgs) -> Result {
     }
     let answer = client.get(&path)?;
     warn_if_incomplete(&answer);
-    output::item(&answer, Format::Json, &[])
+    output::item("statement", &answer, Format::Json, &[])
 }
 
 /// The balances that the table of `get tenants` shows. A node of an earlier release has no such list.

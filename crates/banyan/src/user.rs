@@ -80,7 +80,7 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
         }
         UserCommand::List { output } => {
             let answer = client.get("/v1/users")?;
-            output::list(answer["items"].as_array().map_or(&[], Vec::as_slice), *output, COLUMNS)?;
+            output::list("users", answer["items"].as_array().map_or(&[], Vec::as_slice), *output, COLUMNS)?;
         }
         UserCommand::Set { name, role, reset_password, password_stdin, report } => {
             let (role, password) = (role.map(Role::word), read_password(*password_stdin)?);

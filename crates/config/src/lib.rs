@@ -200,6 +200,12 @@ pub fn read_resources(
     })
 }
 
+/// The top-level keys that [`resource_to_json`] prints for every resource of a kind.
+pub fn printed_keys(kind: Kind) -> Vec<String> {
+    let blank = resource_to_json(&load::blank_of(kind));
+    blank.as_object().into_iter().flat_map(|keys| keys.keys().cloned()).collect()
+}
+
 /// Reads one node file; with it come its warnings.
 pub fn read_node(source: &Source) -> Result<(NodeFile, Vec<Problem>), Vec<Problem>> {
     let sources = std::slice::from_ref(source);
