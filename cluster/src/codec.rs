@@ -63,7 +63,8 @@ pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usi
 
 /// The same of a section of a snapshot, whose CRC has been checked. Up to 80f8b23 one section held all resources.
 pub(crate) fn decode_section<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), DecodeError> {
-    decode_within(bytes, SECTION_BYTES_MAX)
+    // bincode allocates a text by its stated length, and counts up to 16 bytes for an integer that is stored in one.
+    decode_within(bytes, bytes.len().saturating_mul(16).min(SECTION_BYTES_MAX))
 }
 
 /// The number of bytes that [`append`] writes for a value.
@@ -148,6 +149,14 @@ const CONFIG: bincode::config::Configuration<
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_deeply_nested_value_is_refused() {
+        // Lists of one item around `true`.
+        let nested = |depth: usize| [[3, 1].repeat(depth), vec![2, 1]].concat();
+        assert_eq!(decode_section::<trunk::FlowValue>(&nested(500_000)), Err(DecodeError::Nonsense));
+        assert!(decode_section::<trunk::FlowValue>(&nested(20)).is_ok());
+    }
 
     #[test]
     fn only_a_section_may_exceed_the_limit_of_a_value() {

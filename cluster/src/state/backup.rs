@@ -65,7 +65,15 @@ impl Restore {
     /// # Errors
     /// The bytes are not a whole backup that this program knows.
     pub fn read(bytes: &[u8]) -> Result<Restore, SnapshotError> {
-        let (label, mut state) = State::from_snapshot(bytes)?;
+        Restore::read_while(bytes, &mut || true)
+    }
+
+    /// Reads a backup, and asks `has_memory` at each of its sections.
+    ///
+    /// # Errors
+    /// As [`Restore::read`], or the memory has run out.
+    pub fn read_while(bytes: &[u8], has_memory: &mut dyn FnMut() -> bool) -> Result<Restore, SnapshotError> {
+        let (label, mut state) = State::read_snapshot(bytes, has_memory)?;
         let sinks = state.version().upgraded_sinks(&state.resources);
         if !sinks.is_empty() {
             Arc::make_mut(&mut state.resources).apply(sinks).map_err(|_| SnapshotError::Damaged(0))?;

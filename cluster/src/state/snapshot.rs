@@ -44,6 +44,9 @@ pub enum SnapshotError {
     /// The digest does not match the contents.
     #[error("the snapshot's digest does not fit its contents")]
     Digest,
+    /// The reader has no memory for the rest.
+    #[error("there is too little memory to read it")]
+    Memory,
 }
 
 /// A part of a snapshot. Slots are not among them: they follow from the calls. An empty table is left out, so that an
@@ -207,14 +210,21 @@ impl State {
     /// # Errors
     /// The bytes are not a whole snapshot.
     pub fn from_snapshot(bytes: &[u8]) -> Result<(Vec<u8>, State), SnapshotError> {
+        State::read_snapshot(bytes, &mut || true)
+    }
+
+    pub(super) fn read_snapshot(
+        bytes: &[u8],
+        has_memory: &mut dyn FnMut() -> bool,
+    ) -> Result<(Vec<u8>, State), SnapshotError> {
         let (mut label, mut state, mut digest) = (None, State::default(), 0);
         let mut draft = Draft::default();
         let label = sections::read(MAGIC, bytes, |section, damaged| {
             match section {
+                Section::Head(head) if head.apply_version > APPLY_VERSION => {
+                    return Err(SnapshotError::ApplyVersion(head.apply_version));
+                }
                 Section::Head(head) => {
-                    if head.apply_version > APPLY_VERSION {
-                        return Err(SnapshotError::ApplyVersion(head.apply_version));
-                    }
                     digest = head.digest;
                     label = Some(state.take_head(*head));
                     draft = Draft::of(&state.resources);
@@ -257,11 +267,7 @@ impl State {
                 Section::Stage(head) => {
                     state.stage = Some(Box::new(stage::Stage::new(head, &draft.clone().into_unchecked())))
                 }
-                Section::Staged(item) => state
-                    .stage
-                    .as_mut()
-                    .and_then(|it| it.take(item, draft.resources()).ok())
-                    .ok_or(damaged)?,
+                Section::Staged(item) => state.take_staged(item, &draft).ok_or(damaged)?,
                 Section::NodePlacement(node, seat) => state.seat(node, seat).map_err(|_| damaged)?,
                 Section::Exhausted(node) => state.set_exhausted(node, true).map_err(|_| damaged)?,
                 Section::Prompt(piece) => state.prompts.put(&piece),
@@ -269,7 +275,7 @@ impl State {
                 Section::CallSummary(summary) => state.take_summary(summary).ok_or(damaged)?,
                 Section::End => return label.take().map(ControlFlow::Break).ok_or(damaged),
             }
-            Ok(ControlFlow::Continue(()))
+            if has_memory() { Ok(ControlFlow::Continue(())) } else { Err(SnapshotError::Memory) }
         })?;
         state.resources = Arc::new(draft.into_unchecked());
         state.balances.spending_mut().set_time(state.time);
@@ -295,6 +301,10 @@ impl State {
         self.apply_version = head.apply_version;
         (self.bindings, self.proofs) = (head.bindings, head.proofs);
         head.label
+    }
+
+    fn take_staged(&mut self, item: stage::Item, draft: &Draft) -> Option<()> {
+        self.stage.as_mut()?.take(item, draft.resources()).ok()
     }
 
     fn take_call(&mut self, record: Arc<CallRecord>) -> Option<()> {

@@ -154,3 +154,9 @@ fn a_key_that_older_programs_cannot_read_waits_until_there_are_none() {
         assert_eq!(crew.state.version().can_read(&[newer]), Ok(()));
     }
 }
+
+#[test]
+fn reading_a_backup_ends_when_memory_runs_out() {
+    let bytes: Vec<u8> = Crew::new(1).state.backup().flatten().collect();
+    assert_eq!(Restore::read_while(&bytes, &mut || false), Err(cluster::SnapshotError::Memory));
+}

@@ -45,6 +45,7 @@ pub mod locate;
 mod money;
 mod name;
 mod names;
+mod nesting;
 mod number;
 mod number_filter;
 mod order;

@@ -615,8 +615,10 @@ pub enum FlowValue {
     /// A truth value.
     Truth(bool),
     /// A list.
+    #[serde(deserialize_with = "crate::nesting::bounded")]
     List(Vec<FlowValue>),
     /// A table, in the order in which it was written.
+    #[serde(deserialize_with = "crate::nesting::bounded")]
     Table(Vec<(String, FlowValue)>),
 }
 
