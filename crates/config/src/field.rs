@@ -19,7 +19,6 @@ use crate::tree::{Node, Value};
 use crate::visit::Complaint;
 
 /// Collects the problems of one file.
-#[derive(Debug)]
 pub(crate) struct Sink<'p, 's> {
     pub(crate) problems: &'p mut Problems<'s>,
     pub(crate) file: usize,

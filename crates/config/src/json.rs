@@ -1,16 +1,17 @@
 //! JSON (RFC 8259) into the tree: the same keys as in TOML. A reader of our own, because mistakes are reported by
 //! line and column.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crate::problem::Problems;
-use crate::tree::{Entry, Node, Table, Value};
-
-/// Deepest nesting: flows are the deepest tables, and need less.
-const DEPTH_MAX: usize = 32;
+use crate::tree::{DEPTH_MAX, Entry, Node, Table, Value};
 
 /// Reads a JSON document; the first mistake ends it.
 pub(crate) fn read(text: &str, file: usize, problems: &mut Problems<'_>) -> Node {
+    if !problems.reserve(file, crate::memory::of_json(text)) {
+        return Node::empty();
+    }
     let mut reader = Reader { text, at: 0 };
     let result = reader.value(0).and_then(|node| {
         reader.skip_blanks();
@@ -24,7 +25,7 @@ pub(crate) fn read(text: &str, file: usize, problems: &mut Problems<'_>) -> Node
         Ok(node) => node,
         Err((span, message)) => {
             problems.error(file, &span, message.to_owned(), None);
-            Node { span: 0..0, value: Value::Table(Table::default()) }
+            Node::empty()
         }
     }
 }
@@ -59,6 +60,7 @@ impl Reader<'_> {
     fn table(&mut self, depth: usize) -> Result<Value, Complaint> {
         self.at += 1;
         let mut table = Table::default();
+        let mut keys = BTreeSet::new();
         self.skip_blanks();
         if self.take(b'}') {
             return Ok(Value::Table(table));
@@ -71,7 +73,7 @@ impl Reader<'_> {
             }
             let key = self.string()?;
             let key_span = start..self.at;
-            if table.entries.iter().any(|entry| entry.key == key) {
+            if !keys.insert(key.clone()) {
                 return Err((key_span, "the same key twice"));
             }
             self.skip_blanks();

@@ -23,6 +23,7 @@ mod header_rules;
 pub mod interface;
 mod json;
 mod load;
+mod memory;
 mod nearest;
 pub mod node;
 mod numbers;
@@ -61,6 +62,7 @@ pub use conflicts::{conflicts, stale_caller_ids};
 pub use emergency::emergency_problem;
 pub use form::{FormField, form};
 pub use load::{Notation, Passwords, ReadEnv, ReadFile};
+pub use memory::Reserve;
 pub use nearest::hint as nearest_hint;
 pub use node::NodeFile;
 pub use print::{
@@ -174,7 +176,17 @@ pub fn read_resources(
     notation: Notation,
     passwords: &Passwords<'_>,
 ) -> Result<ResourceSet, Vec<Problem>> {
-    let mut problems = Problems::new(sources);
+    read_resources_within(sources, notation, passwords, &|_| Ok(()))
+}
+
+/// As [`read_resources`], within a memory budget. A refusal by `reserve` is the last problem that is found.
+pub fn read_resources_within(
+    sources: &[Source],
+    notation: Notation,
+    passwords: &Passwords<'_>,
+    reserve: Reserve<'_>,
+) -> Result<ResourceSet, Vec<Problem>> {
+    let mut problems = Problems::within(sources, reserve);
     let loaded = load(sources, notation, passwords, &mut problems);
     for (file, _, tree) in &loaded.nodes {
         let span = tree.key_span_at(&["node"]).unwrap_or(0..0);

@@ -10,7 +10,7 @@ use trunk::{
 use crate::field::Sink;
 use crate::nearest;
 use crate::node::NodeFile;
-use crate::problem::{Problems, Source};
+use crate::problem::{Problems, Severity, Source};
 use crate::profiles;
 use crate::reader::read;
 use crate::schema;
@@ -135,6 +135,9 @@ pub(crate) fn load(
         }
         let Value::Table(table) = root.value else { continue };
         for entry in table.entries {
+            if sink.problems.is_full(Severity::Error) {
+                break;
+            }
             load_entry(entry, &mut sink, passwords, &mut loaded);
         }
     }
@@ -172,6 +175,9 @@ fn load_entry(entry: Entry, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>, 
 }
 
 fn load_one(kind: Kind, node: Node, sink: &mut Sink<'_, '_>, passwords: &Passwords<'_>, loaded: &mut Loaded) {
+    if !sink.problems.reserve(sink.file, crate::memory::of_resource(kind)) {
+        return;
+    }
     let before = sink.problems.count();
     let mut resource = blank_of(kind);
     if let Resource::Trunk(trunk) = &mut resource {

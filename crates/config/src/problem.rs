@@ -3,6 +3,8 @@
 use std::fmt;
 use std::ops::Range;
 
+use crate::memory::Reserve;
+
 /// A file as it was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
@@ -53,10 +55,11 @@ impl fmt::Display for Problem {
 }
 
 /// The problems of a set of files, in the making.
-#[derive(Debug)]
 pub(crate) struct Problems<'a> {
     sources: &'a [Source],
     found: Vec<(usize, usize, Problem)>,
+    reserve: Reserve<'a>,
+    is_out_of_memory: bool,
 }
 
 /// The maximum number of problems that are kept.
@@ -64,7 +67,20 @@ const PROBLEMS_MAX: usize = 100;
 
 impl<'a> Problems<'a> {
     pub(crate) fn new(sources: &'a [Source]) -> Problems<'a> {
-        Problems { sources, found: Vec::new() }
+        Problems::within(sources, &|_| Ok(()))
+    }
+
+    pub(crate) fn within(sources: &'a [Source], reserve: Reserve<'a>) -> Problems<'a> {
+        Problems { sources, found: Vec::new(), reserve, is_out_of_memory: false }
+    }
+
+    /// Reserves memory for a part of a file. Returns whether reading goes on; if not, an error says why.
+    pub(crate) fn reserve(&mut self, file: usize, bytes: usize) -> bool {
+        if let Err(why) = (self.reserve)(bytes) {
+            self.error(file, &(0..0), why, None);
+            self.is_out_of_memory = true;
+        }
+        !self.is_full(Severity::Error)
     }
 
     pub(crate) fn error(&mut self, file: usize, span: &Range<usize>, message: String, hint: Option<String>) {
@@ -87,6 +103,9 @@ impl<'a> Problems<'a> {
 
     /// Whether no more of this severity are kept. Warnings take no room from mistakes.
     pub(crate) fn is_full(&self, severity: Severity) -> bool {
+        if self.is_out_of_memory {
+            return true;
+        }
         self.found.len() >= PROBLEMS_MAX
             && self.found.iter().filter(|(_, _, it)| it.severity == severity).count() >= PROBLEMS_MAX
     }

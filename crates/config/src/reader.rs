@@ -7,6 +7,7 @@ use trunk::{FlowValue, Kind, Secret, Word};
 use crate::field::{Field, Sink};
 use crate::load::Passwords;
 use crate::nearest;
+use crate::problem::Severity;
 use crate::sink::PASSWORD;
 use crate::tree::{Entry, Node, Table, Value};
 use crate::visit::{Complaint, Rule, Visit};
@@ -52,6 +53,9 @@ impl<'t> Reader<'t, '_, '_, '_> {
 
     fn report_unknown(&mut self) {
         for entry in &self.table.entries {
+            if self.sink.problems.is_full(Severity::Error) {
+                return;
+            }
             if !self.known.contains(&entry.key.as_str()) {
                 let place = if self.path.is_empty() { String::new() } else { format!("[{}]", self.path) };
                 let is_resource = self.path.is_empty() && Kind::from_word(&entry.key).is_some();
@@ -251,6 +255,9 @@ impl Visit for Reader<'_, '_, '_, '_> {
         };
         values.clear();
         for item in items {
+            if self.sink.problems.is_full(Severity::Error) {
+                return;
+            }
             let mut read = new();
             self.within(key, item, |v| visit(&mut read, v));
             values.push(read);

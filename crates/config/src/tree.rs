@@ -39,7 +39,15 @@ pub(crate) struct Entry {
     pub(crate) node: Node,
 }
 
+/// Deepest nesting: flows are the deepest tables, and need less.
+pub(crate) const DEPTH_MAX: usize = 32;
+
 impl Node {
+    /// What stands for a document that can't be read.
+    pub(crate) fn empty() -> Node {
+        Node { span: 0..0, value: Value::Table(Table::default()) }
+    }
+
     /// The value's type, for error messages.
     pub(crate) fn kind(&self) -> &'static str {
         match &self.value {

@@ -54,4 +54,4 @@ pub use reception::Reception;
 pub use session::{RelaySession, Transmit};
 pub use srtp::{GROWTH_MAX, Receiver, Refused, Sender, Unsent};
 pub use verdict::{DropReason, Verdict};
-pub use wave::{WaveError, read_wave, write_wave};
+pub use wave::{WaveError, WaveSize, measure_wave, read_wave, write_wave};

@@ -50,14 +50,7 @@ const CONVERT: &str = "convert it with `ffmpeg -i FILE -ac 1 -ar 8000 prompt.wav
 /// # Errors
 /// The bytes are not a supported WAV file.
 pub fn read_wave(bytes: &[u8]) -> Result<Vec<i16>, WaveError> {
-    let parts = bytes.strip_prefix(b"RIFF").and_then(|rest| rest.get(4..)).unwrap_or_default();
-    let parts = parts.strip_prefix(b"WAVE");
-    let parts = parts.ok_or_else(|| other_format(bytes).map_or(WaveError::NotWave, WaveError::Format))?;
-    let format = part(parts, *b"fmt ").and_then(Format::read).ok_or(WaveError::Missing("fmt "))?;
-    let data = part(parts, *b"data").ok_or(WaveError::Missing("data"))?;
-    if !(1..=CHANNELS_MAX).contains(&format.channels) || !RATES.contains(&format.rate) {
-        return Err(WaveError::Shape { channels: format.channels, rate: format.rate });
-    }
+    let (format, data) = chunks(bytes)?;
     let coding = format.coding()?;
     let frame = usize::from(format.channels) * coding.length();
     let mixed = data.chunks_exact(frame).map(|frame| {
@@ -69,6 +62,40 @@ pub fn read_wave(bytes: &[u8]) -> Result<Vec<i16>, WaveError> {
         rate => resampled(&mixed.map(f32::from).collect::<Vec<_>>(), rate, RATE).unwrap_or_default(),
     };
     if samples.is_empty() { Err(WaveError::Empty) } else { Ok(samples) }
+}
+
+/// The size of a WAV file's audio.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WaveSize {
+    /// Its duration, rounded down.
+    pub seconds: usize,
+    /// The memory that [`read_wave`] takes for it.
+    pub memory_bytes: usize,
+}
+
+/// Measures a WAV file without decoding it.
+///
+/// # Errors
+/// The bytes are not a supported WAV file.
+pub fn measure_wave(bytes: &[u8]) -> Result<WaveSize, WaveError> {
+    let (format, data) = chunks(bytes)?;
+    let frames = data.len() / (usize::from(format.channels) * format.coding()?.length());
+    let seconds = frames / format.rate as usize;
+    let samples = (seconds + 1) * RATE as usize;
+    Ok(WaveSize { seconds, memory_bytes: (frames + 2 * samples) * size_of::<f32>() })
+}
+
+/// The format and the audio of a file.
+fn chunks(bytes: &[u8]) -> Result<(Format, &[u8]), WaveError> {
+    let parts = bytes.strip_prefix(b"RIFF").and_then(|rest| rest.get(4..)).unwrap_or_default();
+    let parts = parts.strip_prefix(b"WAVE");
+    let parts = parts.ok_or_else(|| other_format(bytes).map_or(WaveError::NotWave, WaveError::Format))?;
+    let format = part(parts, *b"fmt ").and_then(Format::read).ok_or(WaveError::Missing("fmt "))?;
+    let data = part(parts, *b"data").ok_or(WaveError::Missing("data"))?;
+    if !(1..=CHANNELS_MAX).contains(&format.channels) || !RATES.contains(&format.rate) {
+        return Err(WaveError::Shape { channels: format.channels, rate: format.rate });
+    }
+    Ok((format, data))
 }
 
 /// Telephone audio as a WAV file with 16-bit PCM.

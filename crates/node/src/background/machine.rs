@@ -113,6 +113,24 @@ fn memory() -> Option<Headroom> {
     bounds.max_by_key(|left| (SystemResource::Memory.level(*left, Level::Good), Reverse(left.free)))
 }
 
+/// The bytes that this process can still allocate; `None` if the system does not say.
+pub fn free_memory() -> Option<u64> {
+    let bounds = machine_memory().into_iter().chain(group_memory());
+    bounds.map(|left| left.free).chain(free_within_ulimit()).min()
+}
+
+/// `ulimit -d` and `-v`. The allocator maps far more than it uses, and reuses that, so resident memory counts as used.
+fn free_within_ulimit() -> Option<u64> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let bytes = |name: &str| number(&status, name).map(|kib| kib * 1_024);
+    let other_mappings = bytes("VmSize:")?.saturating_sub(bytes("VmData:")?);
+    let address_space = getrlimit(Resource::As).current.map(|size| size.saturating_sub(other_mappings));
+    let size = address_space.into_iter().chain(getrlimit(Resource::Data).current).min()?;
+    let free = size.saturating_sub(bytes("VmRSS:")?);
+    // The limit was lowered below what is mapped. The allocator can't even extend its own tables then.
+    Some(if bytes("VmData:")? > size { free / 4 } else { free })
+}
+
 fn machine_memory() -> Option<Headroom> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
     let kib = |name: &str| number(&text, name).map(|kib| kib * 1_024);
