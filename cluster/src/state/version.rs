@@ -91,7 +91,9 @@ gates! {
         /// Whether legs can have a `Rating`, and those without a price raise an alert.
         has_ratings,
         /// Whether a queue's `max_length` is enforced.
-        limits_queues
+        limits_queues,
+        /// Whether an import marks the blocked rates of its deck.
+        marks_imported_blocks
     }
 }
 

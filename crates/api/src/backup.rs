@@ -5,7 +5,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Json, Response};
-use cluster::Restore;
+use cluster::{Restore, SnapshotError};
 use node::NodeHandle;
 use serde_json::{Value, json};
 use trunk::{Kind, Resource, Word};
@@ -14,6 +14,7 @@ use crate::access::Caller;
 use crate::large;
 use crate::problem::Problem;
 use crate::resources::fenced;
+use crate::uploads::Upload;
 
 /// GET /v1/backup.
 pub(crate) async fn backup(State(node): State<NodeHandle>) -> Response {
@@ -47,12 +48,11 @@ fn unreadable_passwords(node: &NodeHandle, backup: &Restore) -> Vec<String> {
 pub(crate) async fn restore(
     State(node): State<NodeHandle>,
     Extension(caller): Extension<Caller>,
+    Extension(upload): Extension<Upload>,
     body: Bytes,
 ) -> Result<Json<Value>, Problem> {
-    let _turn = large::turn(body.len()).await;
-    let backup = large::aside(move || Restore::read(&body))
-        .await?
-        .map_err(|error| Problem::bad(format!("this is no backup that can be restored: {error}")))?;
+    let turn = upload.turn_up_to(usize::MAX).await;
+    let backup = turn.run(move |_| read(&body, &upload)).await??;
     node.cluster().version_agreed().await;
     if !node.cluster().read(|state| state.version().has_stages()) {
         return Err(Problem::conflict(
@@ -82,3 +82,23 @@ pub(crate) async fn restore(
         None => Err(fenced()),
     }
 }
+
+/// Reads a backup within half of the free memory, since the cluster builds a second copy. It has no fixed budget: a backup
+/// can't be sent in parts.
+fn read(body: &[u8], upload: &Upload) -> Result<Restore, Problem> {
+    let free = upload.free_memory();
+    let mut sections = 0_usize;
+    let mut has_memory = || {
+        sections += 1;
+        !sections.is_multiple_of(SECTIONS_PER_CHECK) || upload.free_memory() > free / 2
+    };
+    Restore::read_while(body, &mut has_memory).map_err(|error| match error {
+        SnapshotError::Memory => Problem::too_large(format!(
+            "restoring this backup needs more than the {} MiB of memory that this node has free: give it more",
+            free >> 20
+        )),
+        _ => Problem::bad(format!("this is no backup that can be restored: {error}")),
+    })
+}
+
+const SECTIONS_PER_CHECK: usize = 256;

@@ -14,6 +14,7 @@ use crate::large;
 use crate::numbers::{international_prefix, require_version};
 use crate::problem::Problem;
 use crate::resources::{decided, fenced};
+use crate::uploads::Upload;
 
 type Changed = Result<Json<BlocklistChange>, Problem>;
 
@@ -133,6 +134,7 @@ pub(crate) async fn load(
     Extension(caller): Extension<Caller>,
     Path(list): Path<String>,
     Query(query): Query<FileQuery>,
+    Extension(upload): Extension<Upload>,
     body: Bytes,
 ) -> Changed {
     let id = list_id(&node, &caller, &list, query.tenant.as_deref())?;
@@ -149,8 +151,10 @@ pub(crate) async fn load(
     if body.starts_with(b"PK\x03\x04") {
         return Err(Problem::bad("this is a spreadsheet or an archive: save the list as CSV or text"));
     }
-    let _turn = large::turn(body.len()).await;
-    let entries = large::aside(move || {
+    let turn = upload.turn_up_to((TEXT_COPIES + ENTRY_BYTES) * body.len()).await;
+    let entries = turn.run(move |turn| {
+        let lines = body.split(|byte| b"\r\n".contains(byte)).filter(|line| !line.is_empty()).count();
+        turn.reserve(TEXT_COPIES * body.len() + ENTRY_BYTES * lines).map_err(|why| vec![why])?;
         // Only the first column is read, and its digits are the same in every 8-bit encoding.
         let text = config::text(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into_owned());
         trunk::read_blocklist(&text, code.as_deref())
@@ -258,6 +262,10 @@ async fn note(
     }
 }
 
+/// Decoding may triple a file, in a buffer that grows.
+const TEXT_COPIES: usize = 6;
+/// The memory of an entry, until it is stored.
+const ENTRY_BYTES: usize = 64;
 const PAGE_MAX: usize = 100_000;
 /// The most entries to which a tenant's token can fill one list.
 const OF_A_TENANT_MAX: usize = 100_000;

@@ -113,7 +113,7 @@ impl Connection {
             }
         });
         let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX);
+        http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(BUFFER_BYTES);
         if let Err(error) = http.serve_connection(TokioIo::new(stream), service).await {
             tracing::debug!(%from, %error, "HTTP: a connection has ended");
         }
@@ -126,5 +126,7 @@ const CONNECTIONS_MAX: usize = 512;
 const IDLE_MIN: Duration = Duration::from_millis(500);
 /// A connection is closed when the header of its next request takes longer.
 const IDLE_MAX: Duration = Duration::from_secs(20);
+/// What a connection reads ahead, and so the longest header section.
+const BUFFER_BYTES: usize = 64 << 10;
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);

@@ -1,18 +1,11 @@
-//! Large requests: one is worked on at a time, off the thread that serves the others, for as long as it makes progress.
+//! Large requests: they are worked on off the thread that serves the others, for as long as it makes progress.
 
 use std::pin::pin;
 
 use node::NodeHandle;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::problem::Problem;
 use crate::resources::DECIDED_MAX;
-
-/// Waits until no other large body is worked on: read, one takes about ten times its size.
-pub(crate) async fn turn(bytes: usize) -> Option<SemaphorePermit<'static>> {
-    static TURN: Semaphore = Semaphore::const_new(1);
-    if bytes < LARGE_BYTES { None } else { TURN.acquire().await.ok() }
-}
 
 /// Does work that may take seconds.
 pub(crate) async fn aside<T: Send + 'static>(
@@ -42,5 +35,3 @@ pub(crate) async fn decided<T>(node: &NodeHandle, order: impl Future<Output = T>
         }
     }
 }
-
-const LARGE_BYTES: usize = 1 << 20;

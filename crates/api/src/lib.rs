@@ -3,7 +3,7 @@
 //! It runs on a thread of its own, so that no question delays a call. Every error is a problem document
 //! (RFC 9457). Names and fields are those of `banyan get`.
 //!
-//! Absent by design: SIP, and any state of its own beyond the count of requests per minute.
+//! Absent by design: SIP, and any state of its own beyond the count of requests per minute and the budget of uploads.
 
 mod access;
 mod audit;
@@ -55,6 +55,7 @@ mod time;
 mod tokens;
 mod trace;
 mod transfer;
+mod uploads;
 mod usage;
 mod way;
 

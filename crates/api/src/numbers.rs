@@ -13,9 +13,9 @@ use trunk::{Number, NumberFilter, Resources};
 use utoipa::ToSchema;
 
 use crate::access::Caller;
-use crate::large;
 use crate::problem::Problem;
 use crate::resources::{TRIES, busy, decided, fenced};
+use crate::uploads::Upload;
 
 /// The numbers to delete: either listed, or those that meet all given conditions.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -54,8 +54,10 @@ pub(crate) async fn delete(
     State(node): State<NodeHandle>,
     Extension(caller): Extension<Caller>,
     Query(query): Query<DeleteQuery>,
+    Extension(upload): Extension<Upload>,
     body: Bytes,
 ) -> Result<Json<DeletedNumbers>, Problem> {
+    let turn = upload.turn(MEMORY_PER_BYTE * body.len()).await?;
     let selection: NumberSelection = serde_json::from_slice(&body).map_err(|error| {
         Problem::bad(format!(
             "the body must be {{\"numbers\": [\"+31205550101\"]}} or {{\"trunk\": \"NAME\"}}: {error}"
@@ -66,7 +68,7 @@ pub(crate) async fn delete(
     for _ in 0..TRIES {
         let resources = node.cluster().read(|state| state.resources().clone());
         let (wanted, by, all) = (selection.clone(), caller.clone(), resources.clone());
-        let numbers = large::aside(move || select(&wanted, &by, &all)).await??;
+        let numbers = turn.run(move |_| select(&wanted, &by, &all)).await??;
         if !query.dry_run && !numbers.is_empty() {
             let names = numbers.iter().map(|it| it.e164.clone()).collect();
             match decided(node.cluster().delete_numbers_at(resources.version, names))
@@ -194,3 +196,5 @@ pub(crate) async fn require_version(node: &NodeHandle) -> Result<(), Problem> {
 
 /// The most numbers of one commit, during which no other command is applied.
 const DELETED_MAX: usize = 20_000;
+/// The memory that a byte of a list of short texts takes.
+const MEMORY_PER_BYTE: usize = 24;

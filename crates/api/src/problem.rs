@@ -27,11 +27,27 @@ pub(crate) struct Problem {
     title: &'static str,
     detail: String,
     problems: Vec<String>,
+    retry_after_s: Option<u32>,
 }
 
 impl Problem {
     fn new(status: StatusCode, title: &'static str, detail: impl Into<String>) -> Problem {
-        Problem { status, title, detail: detail.into(), problems: Vec::new() }
+        Problem { status, title, detail: detail.into(), problems: Vec::new(), retry_after_s: None }
+    }
+
+    /// Adds a Retry-After field.
+    pub(crate) fn retry_after(self, seconds: u32) -> Problem {
+        Problem { retry_after_s: Some(seconds), ..self }
+    }
+
+    /// 408.
+    pub(crate) fn too_slow(detail: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::REQUEST_TIMEOUT, "request timeout", detail)
+    }
+
+    /// 413.
+    pub(crate) fn too_large(detail: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "Payload Too Large", detail)
     }
 
     /// 404.
@@ -114,7 +130,6 @@ pub(crate) async fn explain(request: Request, next: Next) -> Response {
     let said = to_bytes(body, SAID_MAX).await.unwrap_or_default();
     let said = String::from_utf8_lossy(&said).trim().to_owned();
     let advice = match status {
-        StatusCode::PAYLOAD_TOO_LARGE => "; send at most 32 MiB at once, or a backup of 2 GiB",
         StatusCode::BAD_REQUEST => "; /openapi.json says what this path takes",
         _ => "",
     };
@@ -140,6 +155,9 @@ impl IntoResponse for Problem {
         let mut response = (self.status, Json(body)).into_response();
         let kind = HeaderValue::from_static("application/problem+json");
         response.headers_mut().insert(header::CONTENT_TYPE, kind);
+        if let Some(seconds) = self.retry_after_s {
+            response.headers_mut().insert(header::RETRY_AFTER, seconds.into());
+        }
         if self.status == StatusCode::UNAUTHORIZED {
             response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }

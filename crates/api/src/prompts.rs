@@ -5,7 +5,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::http::header;
 use axum::response::{IntoResponse, Json, Response};
-use cluster::{Prompt, PromptKey, Refused};
+use cluster::{Prompt, PromptKey, Prompts, Refused};
 use env::Law;
 use machine::WallTime;
 use node::NodeHandle;
@@ -17,6 +17,7 @@ use crate::access::Caller;
 use crate::large;
 use crate::problem::Problem;
 use crate::resources::{decided, fenced};
+use crate::uploads::Upload;
 
 /// Whose prompts are meant.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -78,11 +79,18 @@ pub(crate) async fn upload(
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
     Query(query): Query<PromptQuery>,
+    Extension(upload): Extension<Upload>,
     body: Bytes,
 ) -> Result<Json<PromptRow>, Problem> {
     let key = query.key(&caller, name)?;
-    let _turn = large::turn(body.len()).await;
-    let mu_law = large::aside(move || {
+    let size = media::measure_wave(&body).map_err(|error| Problem::bad(error.to_string()))?;
+    if size.seconds > Prompts::ONE_S_MAX {
+        let refused =
+            Refused::PromptTooLong { length_s: size.seconds, what: "one prompt", max_s: Prompts::ONE_S_MAX };
+        return Err(Problem::conflict(refused.to_string()));
+    }
+    let turn = upload.turn(size.memory_bytes).await?;
+    let mu_law = turn.run(move |_| {
         let encoded = |samples: Vec<i16>| samples.into_iter().map(|it| media::encode(Law::Mu, it)).collect();
         media::read_wave(&body).map(encoded)
     });

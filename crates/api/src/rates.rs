@@ -1,13 +1,16 @@
 //! A tariff's rates, a page at a time: a whole deck is too large to read or send for one price.
 
+use std::collections::BTreeMap;
+
 use axum::Extension;
 use axum::extract::{Path, Query, State};
 use axum::response::Json;
 use cluster::Refused;
 use config::Notation;
 use node::NodeHandle;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use trunk::{Change, Kind, Rate, Rates, Resource, Resources, Tariff};
 use utoipa::ToSchema;
 
@@ -15,6 +18,7 @@ use crate::access::Caller;
 use crate::large;
 use crate::problem::Problem;
 use crate::resources::{self, Applications, TRIES, fenced};
+use crate::uploads::Upload;
 
 /// Which rates are wanted.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -106,14 +110,20 @@ pub(crate) async fn amend(
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
     Query(AmendQuery { remove, dry_run }): Query<AmendQuery>,
+    Extension(upload): Extension<Upload>,
     body: String,
 ) -> Result<Json<Applications>, Problem> {
-    let _turn = large::turn(body.len()).await;
     node.cluster().version_agreed().await;
+    let stored = node.cluster().read(|state| find(state.resources(), &name))?;
+    let copies = large::aside(move || import::memory_to_copy(&stored)).await?
+        + resources::KEYS_MEMORY_PER_BYTE * body.len();
     for _ in 0..TRIES {
+        let turn = upload.turn_up_to(copies + resources::MEMORY_PER_BYTE_MAX * body.len()).await;
+        turn.reserve(copies).map_err(Problem::too_large)?;
         let all = node.cluster().read(|state| state.resources().clone());
         let old = find(&all, &name)?;
-        let mut set = resources::read(Notation::Json, Some(Kind::Tariff), completed(&body, &old)?).await?;
+        let mut set =
+            resources::read(&turn, Notation::Json, Some(Kind::Tariff), completed(&body, &old)?).await?;
         let given = match set.resources.pop() {
             Some(Resource::Tariff(it)) if it.name == old.name && set.resources.is_empty() => it,
             _ => return Err(Problem::bad(format!("the body must be keys of the tariff {name}"))),
@@ -123,10 +133,10 @@ pub(crate) async fn amend(
         let before = Resource::Tariff(Tariff { rates: concerned, ..old.clone() });
         let stored = if remove { Rates::default() } else { given.rates.clone() };
         set.resources.push(Resource::Tariff(Tariff { rates: stored, ..given.clone() }));
-        let new = large::aside(move || vec![Resource::Tariff(amended(&old, given, remove))]).await?;
+        let new = turn.run(move |_| vec![Resource::Tariff(amended(&old, given, remove))]).await?;
         let outcome = if dry_run {
             let node = node.clone();
-            large::aside(move || node.cluster().rehearse(new)).await?
+            turn.run(move |_| node.cluster().rehearse(new)).await?
         } else {
             match large::decided(&node, node.cluster().put_at(Some(all.version), new))
                 .await?
@@ -150,7 +160,7 @@ pub(crate) async fn amend(
 
 /// The body with the tariff's keys that it lacks. They are appended, so that mistakes keep their places.
 fn completed(body: &str, tariff: &Tariff) -> Result<String, Problem> {
-    let given: Map<String, Value> = serde_json::from_str(body)
+    let given: BTreeMap<String, IgnoredAny> = serde_json::from_str(body)
         .map_err(|error| Problem::bad(format!("the body is no JSON object: {error}")))?;
     let mut text = body.trim_end().strip_suffix('}').unwrap_or_default().to_owned();
     let mut comma = if given.is_empty() { "" } else { "," };

@@ -1,6 +1,7 @@
 //! Resources: what operators put into the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
@@ -21,6 +22,7 @@ use crate::etag::{self, Condition};
 use crate::large;
 use crate::problem::Problem;
 use crate::reserved::{self, OwnAddresses};
+use crate::uploads::{Turn, Upload};
 
 /// Query parameters for one resource.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -184,12 +186,13 @@ pub(crate) async fn put(
     Extension(caller): Extension<Caller>,
     Path((kind, name)): Path<(String, String)>,
     Query(apply): Query<ApplyQuery>,
+    Extension(upload): Extension<Upload>,
     headers: HeaderMap,
     body: String,
 ) -> Result<Response, Problem> {
     let kind = parse(&kind)?;
-    let _turn = large::turn(body.len()).await;
-    let mut set = read(notation(&headers), Some(kind), body).await?;
+    let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
+    let mut set = read(&turn, notation(&headers), Some(kind), body).await?;
     match set.resources.as_slice() {
         [one] if one.kind() == kind && (kind.is_single() || one.name() == name) => {}
         _ => return Err(Problem::bad(format!("the body must be the {kind} {name} and nothing else"))),
@@ -207,7 +210,8 @@ pub(crate) async fn put(
 }
 
 /// A bare resource in JSON becomes a file with one resource in it.
-fn wrap(kind: Kind, body: String) -> Result<String, Problem> {
+fn wrap(turn: &Turn, kind: Kind, body: String) -> Result<String, Problem> {
+    turn.reserve(KEYS_MEMORY_PER_BYTE * body.len()).map_err(Problem::too_large)?;
     let is_file = match serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&body) {
         Ok(keys) => keys.contains_key(&kind.to_string()),
         Err(error) if error.is_data() => false,
@@ -268,11 +272,12 @@ pub(crate) async fn apply(
     State(node): State<NodeHandle>,
     Extension(caller): Extension<Caller>,
     Query(apply): Query<ApplyQuery>,
+    Extension(upload): Extension<Upload>,
     headers: HeaderMap,
     body: String,
 ) -> Result<Json<Applications>, Problem> {
-    let _turn = large::turn(body.len()).await;
-    let set = read(notation(&headers), None, body).await?;
+    let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
+    let set = read(&turn, notation(&headers), None, body).await?;
     put_all(&node, &caller, set, apply.dry_run, &Condition::read(&headers).only_absence()).await
 }
 
@@ -351,7 +356,7 @@ fn judge(
         .collect();
     let pairs = || before.iter().map(Option::as_ref).zip(&set.resources);
     let forbidden: Vec<String> =
-        pairs().filter_map(|(old, new)| caller.refused(old, new, resources)).collect();
+        pairs().filter_map(|(old, new)| caller.refused(old, new, resources)).take(LISTED_MAX).collect();
     if !forbidden.is_empty() {
         return Err(Problem::forbidden(forbidden.join("\n")));
     }
@@ -441,20 +446,22 @@ fn differences(old: Option<&Resource>, new: &Resource) -> Vec<KeyChange> {
 
 /// Reads a file; with `bare`, it may be one resource of that kind in JSON.
 pub(crate) async fn read(
+    turn: &Arc<Turn>,
     notation: Notation,
     bare: Option<Kind>,
     body: String,
 ) -> Result<config::ResourceSet, Problem> {
-    let read = move || {
+    let read = move |turn: &Turn| {
         let (path, text) = match (notation, bare) {
-            (Notation::Json, Some(kind)) => ("body.json", wrap(kind, body)?),
+            (Notation::Json, Some(kind)) => ("body.json", wrap(turn, kind, body)?),
             (Notation::Json, None) => ("body.json", body),
             (Notation::Toml, _) => ("body.toml", body),
         };
-        config::read_resources(&[Source { path: path.to_owned(), text }], notation, &Passwords::Refuse)
+        let sources = [Source { path: path.to_owned(), text }];
+        config::read_resources_within(&sources, notation, &Passwords::Refuse, &|bytes| turn.reserve(bytes))
             .map_err(|problems| Problem::file(problems.iter().map(ToString::to_string).collect()))
     };
-    large::aside(read).await?
+    turn.run(read).await?
 }
 
 fn notation(headers: &HeaderMap) -> Notation {
@@ -487,6 +494,12 @@ pub(crate) fn busy() -> Problem {
     Problem::unavailable("others change resources all the time, and nothing of this was done: try again")
 }
 
+/// The memory that a byte of a resource file takes at worst, as in a list of trunks that have only names.
+pub(crate) const MEMORY_PER_BYTE_MAX: usize = 2 << 10;
+/// The same for only the keys of a JSON object.
+pub(crate) const KEYS_MEMORY_PER_BYTE: usize = 8;
+/// The most refused resources that an error names.
+const LISTED_MAX: usize = 100;
 pub(crate) const DECIDED_MAX: Duration = Duration::from_secs(10);
 /// The maximum number of attempts at a change that conflicts with concurrent changes.
 pub(crate) const TRIES: usize = 50;

@@ -26,7 +26,7 @@ use crate::problem::{self, Problem};
 use crate::prompts;
 use crate::{
     audit, backup, balances, cdrs, certificates, connections, doctor, events, live, members, openapi,
-    overview, pages, refusals, registrations, resources, tokens, trace, way,
+    overview, pages, refusals, registrations, resources, tokens, trace, uploads, way,
 };
 
 /// Options of the HTTP server.
@@ -75,14 +75,14 @@ pub struct Server {
 pub const BODY_MAX: usize = 32 << 20;
 /// A backup may be as large as this: more than a cluster at all its limits writes.
 pub const BACKUP_MAX: usize = 2 << 30;
-/// The body of a sign-in, which anybody may send.
-const SIGN_IN_MAX: usize = 4 << 10;
 /// An answer is kept for a client that reads none of it for so long; then its connection ends.
 #[cfg(target_os = "linux")]
 const UNREAD_FOR: Duration = Duration::from_secs(30);
 
 /// The maximum number of blocking threads for all clients. Further tasks wait.
 const BLOCKING_MAX: usize = 4;
+/// The stack of a blocking thread. The TOML parser builds, and drops by recursion, tables that are up to 6,400 deep.
+const STACK_BYTES: usize = 8 << 20;
 /// The number of task polls between checks for new requests. Each poll may send a quarter of a megabyte.
 const STEPS: u32 = 4;
 
@@ -154,6 +154,7 @@ impl Bound {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .max_blocking_threads(BLOCKING_MAX)
+            .thread_stack_size(STACK_BYTES)
             .event_interval(STEPS)
             .build()
             .map_err(ServeError::Thread)?;
@@ -211,11 +212,13 @@ const STARTING: &str =
     "the node starts; it waits until a majority of the cluster's voters is there, or until it is let in";
 
 fn app(node: NodeHandle, rule: Arc<Guard>) -> Router {
+    let budget = uploads::Budget::new(node::world::machine::free_memory);
+    let receive = from_fn_with_state(Arc::new(budget), uploads::receive);
     let guarded = Router::new()
         .route("/v1/apply", post(resources::apply))
         .route("/v1/audit", get(audit::list))
         .route("/v1/backup", get(backup::backup))
-        .route("/v1/restore", post(backup::restore).layer(DefaultBodyLimit::max(BACKUP_MAX)))
+        .route("/v1/restore", post(backup::restore))
         .route("/v1/balances/{tenant}", get(balances::get).post(balances::pay))
         .route("/v1/balances", get(balances::list))
         .route("/v1/usage", get(crate::usage::usage))
@@ -261,21 +264,18 @@ fn app(node: NodeHandle, rule: Arc<Guard>) -> Router {
         .layer(Extension(cdrs::Turns::default()))
         .layer(Extension(events::Events::default()))
         .layer(Extension(crate::usage::Queries::default()))
-        .layer(from_fn(bound))
+        .layer(receive.clone())
         .layer(from_fn(problem::explain))
         .layer(from_fn_with_state((rule, node.clone()), guard));
     Router::new()
         .route("/livez", get(alive))
         .route("/readyz", get(ready))
-        .route(
-            "/v1/session",
-            post(sessions::sign_in).delete(sessions::sign_out).layer(DefaultBodyLimit::max(SIGN_IN_MAX)),
-        )
+        .route("/v1/session", post(sessions::sign_in).delete(sessions::sign_out).layer(receive))
         // The console's files have nothing that is secret.
         .merge(pages::routes())
         .merge(guarded)
         .layer(Extension(sessions::Attempts::default()))
-        .layer(DefaultBodyLimit::max(BODY_MAX))
+        .layer(DefaultBodyLimit::disable())
         .layer(from_fn(harden))
         .with_state(node)
 }
@@ -347,16 +347,6 @@ async fn unknown() -> Problem {
 
 async fn wrong_method() -> Problem {
     Problem::not_allowed("this path does not serve this method; see /openapi.json")
-}
-
-/// Rejects an oversized body by its Content-Length, before reading it.
-async fn bound(request: Request, next: Next) -> Response {
-    let length = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
-    let limit = if request.uri().path() == "/v1/restore" { BACKUP_MAX } else { BODY_MAX };
-    if length.and_then(|length| length.parse().ok()).is_some_and(|length: usize| length > limit) {
-        return (StatusCode::PAYLOAD_TOO_LARGE, "the body is too large").into_response();
-    }
-    next.run(request).await
 }
 
 /// Nothing of ours runs or frames foreign content.

@@ -12,6 +12,8 @@ mod omitted;
 mod pages;
 #[path = "http/people.rs"]
 mod people;
+#[path = "http/uploads.rs"]
+mod uploads;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};

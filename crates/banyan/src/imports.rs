@@ -71,6 +71,9 @@ pub struct RateArgs {
     /// Remove the rates of prefixes that the deck does not list; this is the default
     #[arg(long, conflicts_with = "amend")]
     replace: bool,
+    /// Let the deck replace and remove hand-made blocks too
+    #[arg(long)]
+    unblock: bool,
     /// When rows without a date take effect: a date, a time or now
     #[arg(long, value_name = "TIME")]
     effective: Option<String>,
@@ -119,6 +122,7 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
                 ("tariff", Some(args.tariff.clone())),
                 ("currency", args.currency.clone()),
                 ("amend", flag(args.amend)),
+                ("unblock", flag(args.unblock)),
                 ("effective", args.effective.clone()),
                 ("increments", args.increments.clone()),
                 ("time_zone", args.time_zone.clone()),
@@ -257,10 +261,14 @@ fn rate_summary(report: &Value) -> String {
     let scheduled = summary["first_scheduled"].as_str();
     let scheduled =
         scheduled.map(|at| format!("\n{} take effect later, the first at {at}", summary["scheduled"]));
+    let kept = match summary["kept"].as_u64() {
+        Some(kept @ 1..) => format!("\n{kept} kept: hand-made blocks, and rates of the other direction"),
+        _ => String::new(),
+    };
     let change = text(&report["change"]);
     let would = if report["dry_run"] == true && change != "unchanged" { "would be " } else { "" };
     format!(
-        "{counts}{}\ntariff/{} {would}{change}: {} rates in {}",
+        "{counts}{kept}{}\ntariff/{} {would}{change}: {} rates in {}",
         scheduled.unwrap_or_default(),
         text(&report["tariff"]),
         summary["rates"],

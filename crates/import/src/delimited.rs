@@ -7,9 +7,10 @@ use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::Result;
+use crate::budget::{Budget, SHEET_BYTES};
 use crate::cell::shown;
 use crate::options::Layout;
-use crate::sheet::{Budget, Sheet};
+use crate::sheet::Sheet;
 
 /// The number of known headings in a sheet.
 pub(crate) type Fit<'a> = &'a dyn Fn(&Sheet) -> usize;
@@ -19,9 +20,9 @@ pub(crate) fn read(
     bytes: &[u8],
     layout: Layout<'_>,
     fit: Fit<'_>,
-    budget: &mut Budget,
+    budget: &mut Budget<'_>,
 ) -> Result<Sheet> {
-    let (text, encoding) = decoded(bytes, layout.encoding)?;
+    let (text, encoding) = decoded(bytes, layout.encoding, budget)?;
     let start = text.get(..text.floor_char_boundary(SAMPLE_BYTES)).unwrap_or_default();
     if start.chars().filter(|c| c.is_control() && !c.is_whitespace() && *c != '\0').count() * 20 > start.len()
     {
@@ -37,18 +38,19 @@ pub(crate) fn read(
         (None, Some(declared)) if SEPARATORS.contains(&declared) => declared,
         (None, _) => likeliest(start, fit),
     };
-    let (text, unclosed) = regular(&text, separator);
-    if let Some(line) = unclosed {
-        return Err(format!(
-            "line {line}: a quote opens a cell, and no quote closes it before a separator or the end of a line"
-        ));
-    }
+    budget.reserve(SHEET_BYTES + text.len())?;
+    let (text, outcome) = regular(&text, separator);
+    outcome?;
     let between = if separator == b'\t' { "tabs".to_owned() } else { format!("`{}`", char::from(separator)) };
     let sheet = Sheet::new(name, format!("CSV in {}, separated by {between}", encoding.name()));
     parsed(sheet, &text, separator, budget)
 }
 
-fn decoded<'a>(bytes: &'a [u8], label: Option<&str>) -> Result<(Cow<'a, str>, &'static Encoding)> {
+fn decoded<'a>(
+    bytes: &'a [u8],
+    label: Option<&str>,
+    budget: &Budget<'_>,
+) -> Result<(Cow<'a, str>, &'static Encoding)> {
     let zeros =
         |offset: usize| bytes.iter().take(200).skip(offset).step_by(2).filter(|byte| **byte == 0).count();
     let most = bytes.len().min(200) / 4;
@@ -65,6 +67,9 @@ fn decoded<'a>(bytes: &'a [u8], label: Option<&str>) -> Result<(Cow<'a, str>, &'
             detector.guess(None, Utf8Detection::Allow)
         }
     };
+    if encoding != UTF_8 || std::str::from_utf8(bytes).is_err() {
+        budget.reserve(DECODED_FACTOR * bytes.len())?;
+    }
     // A byte order mark overrides the encoding.
     let (text, encoding, is_malformed) = encoding.decode(bytes);
     if is_malformed {
@@ -77,7 +82,12 @@ fn decoded<'a>(bytes: &'a [u8], label: Option<&str>) -> Result<(Cow<'a, str>, &'
 /// The separator that gives the most known headings, and then the most rows of one width.
 fn likeliest(start: &str, fit: Fit<'_>) -> u8 {
     let score = |separator: &u8| {
-        let sheet = parsed(Sheet::default(), &regular(start, *separator).0, *separator, &mut Budget::new());
+        let sheet = parsed(
+            Sheet::default(),
+            &regular(start, *separator).0,
+            *separator,
+            &mut Budget::new(&|_| Ok(())),
+        );
         let sheet = sheet.unwrap_or_default();
         let mut widths: BTreeMap<usize, usize> = BTreeMap::new();
         sheet
@@ -89,13 +99,14 @@ fn likeliest(start: &str, fit: Fit<'_>) -> u8 {
     SEPARATORS.into_iter().max_by_key(score).unwrap_or(b',')
 }
 
-/// The text with `\n` as its only line end, and without spaces before an opening quote. With it, the line of a quote that is
-/// not closed: the parser would read the rows behind it as one cell.
-fn regular(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
+/// The text with `\n` as its only line end, and without spaces before an opening quote. With it, whether the parser can
+/// read it: that reads each row whole, and all rows behind an unclosed quote as one cell.
+fn regular(text: &str, separator: u8) -> (Vec<u8>, Result<()>) {
     let mut out = Vec::with_capacity(text.len());
     let (mut line, mut opened, mut unclosed) = (1, None, None);
     // The start of the present cell in `out`, while it has only spaces.
     let mut blank_from = Some(0);
+    let mut row_from = 0;
     let mut bytes = text.bytes().peekable();
     while let Some(byte) = bytes.next() {
         let byte = match byte {
@@ -121,11 +132,31 @@ fn regular(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
             _ => blank_from = None,
         }
         out.push(byte);
+        if opened.is_none() && unclosed.is_none() {
+            if out.len() - row_from > ROW_MIB_MAX << 20 {
+                let line = line - usize::from(byte == b'\n');
+                return (
+                    out,
+                    Err(format!(
+                        "line {line}: the row is longer than {ROW_MIB_MAX} MiB: remove its empty cells, or split it"
+                    )),
+                );
+            }
+            if byte == b'\n' {
+                row_from = out.len();
+            }
+        }
     }
-    (out, unclosed.or(opened))
+    let outcome = match unclosed.or(opened) {
+        Some(line) => Err(format!(
+            "line {line}: a quote opens a cell, and no quote closes it before a separator or the end of a line"
+        )),
+        None => Ok(()),
+    };
+    (out, outcome)
 }
 
-fn parsed(mut sheet: Sheet, text: &[u8], separator: u8, budget: &mut Budget) -> Result<Sheet> {
+fn parsed(mut sheet: Sheet, text: &[u8], separator: u8, budget: &mut Budget<'_>) -> Result<Sheet> {
     let mut reader =
         csv::ReaderBuilder::new().has_headers(false).flexible(true).delimiter(separator).from_reader(text);
     let mut record = csv::StringRecord::new();
@@ -142,3 +173,7 @@ fn parsed(mut sheet: Sheet, text: &[u8], separator: u8, budget: &mut Budget) -> 
 /// Of two that fit equally well, the later one is taken.
 const SEPARATORS: [u8; 4] = *b",|;\t";
 const SAMPLE_BYTES: usize = 64 << 10;
+/// Enough for a cell that lists 100,000 numbers.
+const ROW_MIB_MAX: usize = 2;
+/// A byte may become three in UTF-8, and the decoder first tries a smaller buffer.
+const DECODED_FACTOR: usize = 5;

@@ -13,7 +13,7 @@ pub fn tariff_to_csv(tariff: &Tariff) -> impl Iterator<Item = String> + Send + u
         let mut writer = csv::Writer::from_writer(Vec::new());
         for rate in page.iter().filter(|rate| rates.same(rate) == Some(rate)) {
             // Writing to memory does not fail.
-            let _ = writer.write_record(cells(rate).iter().chain(&common));
+            let _ = writer.write_record(cells(rate).iter().chain(&common).chain([&flag(rate.imported)]));
         }
         writer.into_inner().ok().and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default()
     });
@@ -26,7 +26,6 @@ pub(crate) fn time(at: WallTime) -> String {
 }
 
 fn cells(rate: &Rate) -> [String; 14] {
-    let flag = |is_set: bool| if is_set { "true".to_owned() } else { String::new() };
     let increment = |which: usize| rate.increments.map(|it| it[which].to_string()).unwrap_or_default();
     let is_international = |prefix: &str| prefix.starts_with('+') && !prefix.starts_with("+0");
     [
@@ -47,6 +46,10 @@ fn cells(rate: &Rate) -> [String; 14] {
     ]
 }
 
+fn flag(is_set: bool) -> String {
+    if is_set { "true".to_owned() } else { String::new() }
+}
+
 /// Three decimals get a fourth, so that they are no group of thousands.
 fn price(price: UnitPrice) -> String {
     let text = price.to_string();
@@ -63,5 +66,5 @@ fn text(text: &str) -> String {
 }
 
 const HEADER: &str = "prefix,destination,per_minute,setup,first_increment,next_increment,effective_from,effective_until,origins,\
-    blocked,intrastate,indeterminate,direction,exact_prefix,currency,tariff_increments\n";
+    blocked,intrastate,indeterminate,direction,exact_prefix,currency,tariff_increments,imported_block\n";
 const PAGE: usize = 256;

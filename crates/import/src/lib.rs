@@ -5,6 +5,8 @@
 //!
 //! Absent by design: files, clocks and the cluster. Callers hand in bytes, the time and the present resources.
 
+mod blocks;
+mod budget;
 mod cell;
 mod date;
 mod deck;
@@ -23,7 +25,9 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod workbook;
+mod workbook_memory;
 
+pub use budget::{Reserve, memory_to_copy};
 pub use cell::truth;
 pub use deck::{Deck, read_deck};
 pub use export::tariff_to_csv;

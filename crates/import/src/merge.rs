@@ -8,6 +8,7 @@ use serde::Serialize;
 use trunk::{Name, Rate, Rates, Tariff};
 use utoipa::ToSchema;
 
+use crate::blocks::Blocks;
 use crate::deck::{Deck, Entry, EntryKind, origins};
 use crate::options::RateOptions;
 use crate::{Result, export, money};
@@ -41,12 +42,16 @@ pub struct RateChanges {
     pub examples: Vec<RateChange>,
     /// Likely surprises
     pub warnings: Vec<String>,
+    /// Old rates that stay: hand-made blocks, and the rates of a direction that a replacing deck does not have
+    pub kept: usize,
+    /// The deck's prices that a hand-made block keeps out or delays
+    pub withheld: usize,
 }
 
 /// The change of one rate.
 #[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct RateChange {
-    /// new, dearer, cheaper, blocked, changed or removed
+    /// new, dearer, cheaper, blocked, changed, removed, kept or withheld
     pub change: &'static str,
     /// Its prefix
     pub prefix: String,
@@ -76,22 +81,32 @@ pub fn merge(
         .map_err(|why| format!("--tariff {}: {why}", crate::cell::shown(&options.tariff)))?;
     let mut tariff = old.cloned().unwrap_or_else(|| Tariff { name, ..Tariff::default() });
     let before = std::mem::take(&mut tariff.rates);
-    let merger = Merger::new(deck, options.amend, now);
+    let merger = Merger::new(deck, Blocks::of(old.filter(|_| !options.unblock), now), options.amend, now);
     let mut changes = RateChanges::default();
     let mut rates = Vec::with_capacity(deck.entries.len());
     before.counted().for_each(|rate| merger.keep(rate, &mut rates, &mut changes));
-    tariff.currency = currency(old, deck, options.currency.is_some() && rates.is_empty())?;
+    tariff.currency = currency(old, deck, options.currency.is_some() && rates.iter().all(|it| it.blocked))?;
     if let Some(increments) = deck.increments.filter(|it| *it != tariff.increments) {
         rates.iter_mut().for_each(|kept| kept.increments = kept.increments.or(Some(tariff.increments)));
         tariff.increments = increments;
     }
     let (mut uncovered, mut has_plain) = (0, false);
     for rate in deck.entries.iter().filter_map(|entry| merger.rate(entry, &before)) {
-        let replaced = predecessor(&before, &rate, now);
-        changes.count(replaced, &rate, now);
-        uncovered += usize::from(merger.is_first_and_later(&rate) && in_force(&before, &rate, now).is_none());
-        has_plain |= rate.increments.is_none() && !rate.blocked;
-        rates.push(rate);
+        for rate in merger.outside_blocks(rate, &mut changes) {
+            let replaced = predecessor(&before, &rate, now);
+            changes.count(replaced, &rate, now);
+            uncovered +=
+                usize::from(merger.is_first_and_later(&rate) && in_force(&before, &rate, now).is_none());
+            has_plain |= rate.increments.is_none() && !rate.blocked;
+            rates.push(rate);
+        }
+    }
+    if changes.withheld > 0 {
+        changes.warnings.push(format!(
+            "{} price(s) of the deck are withheld, because their calls are blocked by hand or by an import of release 0.3: \
+             remove those blocks, or lift all with --unblock",
+            changes.withheld
+        ));
     }
     if uncovered > 0 {
         changes.warnings.push(format!(
@@ -115,13 +130,13 @@ pub fn merge(
     Ok((tariff, changes))
 }
 
-/// `may_change`: the user has named the currency, and no old rate stays.
+/// `may_change`: the user has named the currency, and no old price stays.
 fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<String> {
     match (deck.currency.as_deref(), old.map(|it| it.currency.as_str()).filter(|it| !it.is_empty())) {
         (Some(named), Some(old)) if money::fits(named, old) => Ok(old.to_owned()),
         (Some(named), Some(old)) if !may_change => Err(format!(
             "the deck is in {named}, and the tariff in {old}: import it into another tariff, or replace all rates at once \
-             with --currency"
+             with --currency, those of both directions"
         )),
         (None, Some(old)) => Ok(old.to_owned()),
         (Some("$"), _) => Err("`$` may be any dollar: name the currency with --currency".to_owned()),
@@ -132,6 +147,7 @@ fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<Strin
 
 struct Merger<'a> {
     deck: &'a Deck,
+    blocks: Blocks<'a>,
     /// The entries of each direction and prefix.
     listed: BTreeMap<(bool, &'a str), Vec<&'a Entry>>,
     /// When the deck begins; `None`: at once.
@@ -150,13 +166,13 @@ enum Fate {
 }
 
 impl<'a> Merger<'a> {
-    fn new(deck: &'a Deck, amends: bool, now: WallTime) -> Merger<'a> {
+    fn new(deck: &'a Deck, blocks: Blocks<'a>, amends: bool, now: WallTime) -> Merger<'a> {
         let mut listed: BTreeMap<(bool, &str), Vec<&Entry>> = BTreeMap::new();
         deck.entries
             .iter()
             .for_each(|it| listed.entry((it.rate.incoming, &it.rate.prefix)).or_default().push(it));
         let start = deck.effective.or(deck.entries.iter().map(|it| it.rate.effective_from).min().flatten());
-        Merger { deck, listed, start, amends, now }
+        Merger { deck, blocks, listed, start, amends, now }
     }
 
     /// The deck's entries for the prefix of a rate and one origin.
@@ -168,6 +184,16 @@ impl<'a> Merger<'a> {
 
     /// Appends what stays of an old rate.
     fn keep(&self, old: &Rate, rates: &mut Vec<Rate>, changes: &mut RateChanges) {
+        let is_block = self.blocks.contains(old);
+        if is_block && self.repeats(old) {
+            return;
+        }
+        if is_block || !(self.amends || self.has_direction(old.incoming) || self.is_forgotten(old)) {
+            changes.kept += 1;
+            changes.note("kept", changes.kept, Some(old), Some(old), None);
+            rates.push(old.clone());
+            return;
+        }
         let mut fates: BTreeMap<Fate, Vec<String>> = BTreeMap::new();
         let mut unlisted = None;
         for origin in origins(old) {
@@ -197,6 +223,34 @@ impl<'a> Merger<'a> {
                 rates.extend(Some(rate).filter(|it| !self.is_forgotten(it)));
             }
         }
+    }
+
+    fn has_direction(&self, incoming: bool) -> bool {
+        self.listed.range((incoming, "")..).next().is_some_and(|(key, _)| key.0 == incoming)
+    }
+
+    /// Whether the deck has a hand-made block as it is. The block then takes the place of its row.
+    fn repeats(&self, block: &Rate) -> bool {
+        let mut entries = self.entries(block, origins(block).next().unwrap_or_default());
+        !entries.clone().any(Entry::is_removal)
+            && entries.any(|it| self.blocks.repeated_by(&it.rate) == Some(block))
+    }
+
+    /// What hand-made blocks leave of a deck's rate.
+    fn outside_blocks(&self, rate: Rate, changes: &mut RateChanges) -> Vec<Rate> {
+        if let Some(block) = self.blocks.repeated_by(&rate) {
+            return if self.repeats(block) { vec![block.clone()] } else { Vec::new() };
+        }
+        let is_superseded = |origin: &str, at: WallTime| {
+            let mut starts = self.entries(&rate, origin).map(|it| it.rate.effective_from);
+            starts.any(|start| start > rate.effective_from && start <= Some(at))
+        };
+        let Some(remainder) = self.blocks.remainder(&rate, is_superseded) else { return vec![rate] };
+        if !rate.blocked {
+            changes.withheld += 1;
+            changes.note("withheld", changes.withheld, None, Some(&rate), None);
+        }
+        remainder
     }
 
     /// `None` if the deck does not list the origin for this prefix.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use trunk::{Name, Resources};
 
+use crate::budget::{Reserve, memory_of_numbers};
 use crate::cell::{self, is_in, shown};
 use crate::options::NumberOptions;
 use crate::phone::Phones;
@@ -33,6 +34,7 @@ pub fn read_numbers(
     (keys, resources): (&[&str], &Resources),
     reading: &mut Reading,
     progress: Progress<'_>,
+    reserve: Reserve<'_>,
 ) -> Result<Vec<NumberRow>> {
     let roles = keys.iter().chain(&OWN_ROLES).copied().collect();
     let vocabulary = Vocabulary {
@@ -42,7 +44,7 @@ pub fn read_numbers(
         needed: &[&["e164"]],
         refine,
     };
-    let table = Table::find(bytes, options.layout(), &vocabulary, reading)?;
+    let table = Table::find(bytes, options.layout(), &vocabulary, reading, reserve)?;
     let owners = Owners::of(resources);
     let default = options.trunk.as_deref().map(|name| owners.trunk(name)).transpose();
     let settings = keys.iter().filter(|key| !matches!(**key, "e164" | "trunk"));
@@ -55,14 +57,16 @@ pub fn read_numbers(
         settings: settings.filter_map(|key| Some((*key, table.column(key)?))).collect(),
     };
     let (mut rows, mut seen): (Vec<NumberRow>, BTreeMap<String, usize>) = (Vec::new(), BTreeMap::new());
+    let mut room = Ok(());
     table.each_row(
         |row| reader.has_data(row),
         (reading, progress),
         |row, _| {
-            if seen.len() > NUMBERS_MAX {
+            if seen.len() > NUMBERS_MAX || room.is_err() {
                 return Ok(());
             }
             let mut read = reader.read(row)?;
+            room = reserve(memory_of_numbers(&read));
             let mut earlier =
                 read.numbers.iter().filter_map(|number| Some((number, &rows[*seen.get(number)?])));
             if let Some((number, other)) = earlier.find(|(_, other)| other.settings != read.settings) {
@@ -75,6 +79,7 @@ pub fn read_numbers(
             Ok(())
         },
     );
+    room?;
     match reading.rows {
         0 => Err("the file has no rows with numbers".to_owned()),
         _ if seen.len() > NUMBERS_MAX => {

@@ -13,6 +13,8 @@ pub struct RateOptions {
     pub currency: Option<String>,
     /// Keep the rates of prefixes that the deck does not list
     pub amend: bool,
+    /// Let the deck replace and remove hand-made blocks too
+    pub unblock: bool,
     /// Report what would change, and change nothing
     pub dry_run: bool,
     /// Import the good rows of a file that has bad ones

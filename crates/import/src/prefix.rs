@@ -40,7 +40,7 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>> {
         match range(item, part)? {
             Some(range) => all.extend(range),
             None => {
-                for one in spaced(item, part)? {
+                for one in spaced(item, part)?.into_iter().take(OF_A_CELL_MAX + 1) {
                     all.push(digits(one, part)?);
                 }
             }
@@ -126,6 +126,10 @@ fn digits(item: &str, part: Part) -> Result<String> {
     if !is_digits(&digits) {
         return Err(format!("{} is no prefix", shown(item)));
     }
+    // A range or a list would repeat these digits in each of its prefixes.
+    if digits.len() > 2 * DIGITS_MAX {
+        return Err(format!("{} has more than {DIGITS_MAX} digits", shown(item)));
+    }
     if matches!(part, Part::Area | Part::Exchange) {
         return Ok(digits);
     }
@@ -150,4 +154,6 @@ fn has_thousands(text: &str) -> bool {
         && rest.split(',').any(|group| group.get(..1) != first.get(..1))
 }
 
+/// E.164 §6.
+pub(crate) const DIGITS_MAX: usize = 15;
 const OF_A_CELL_MAX: usize = 10_000;

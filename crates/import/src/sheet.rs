@@ -1,5 +1,6 @@
 //! A grid of text cells, in one allocation for its text. Empty rows are not stored.
 
+use crate::budget::Budget;
 use crate::{Result, cell};
 
 /// A CSV file or a worksheet.
@@ -23,10 +24,6 @@ pub(crate) struct Row<'a> {
     ends: &'a [u32],
 }
 
-/// The bytes that a file may still take when it is unpacked.
-#[derive(Debug)]
-pub(crate) struct Budget(usize);
-
 impl Sheet {
     pub(crate) fn new(name: &str, format: String) -> Sheet {
         Sheet { name: cell::one_line(name).into_owned(), format, ..Sheet::default() }
@@ -46,11 +43,10 @@ impl Sheet {
         &mut self,
         line: u32,
         cells: impl Iterator<Item = &'a str>,
-        budget: &mut Budget,
+        budget: &mut Budget<'_>,
     ) -> Result<()> {
         let (text, first) = (self.text.len(), self.ends.len());
         for cell in cells.take(COLUMNS_MAX).map(cell::trimmed) {
-            budget.take(cell.len() + size_of::<u32>())?;
             self.text.push_str(cell);
             // The budget is less than 4 GiB.
             self.ends.push(self.text.len() as u32);
@@ -60,7 +56,8 @@ impl Sheet {
             return Ok(());
         }
         self.rows.push((line, first as u32));
-        budget.take(size_of::<(u32, u32)>())
+        let offsets = (self.ends.len() - first) * size_of::<u32>() + size_of::<(u32, u32)>();
+        budget.count_row(self.text.len() - text + offsets)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -110,24 +107,5 @@ impl<'a> Row<'a> {
     }
 }
 
-impl Budget {
-    pub(crate) fn new() -> Budget {
-        Budget(UNPACKED_MIB_MAX << 20)
-    }
-
-    pub(crate) fn left(&self) -> usize {
-        self.0
-    }
-
-    pub(crate) fn take(&mut self, bytes: usize) -> Result<()> {
-        let left = self.0.checked_sub(bytes);
-        self.0 = left.ok_or_else(|| {
-            format!("the file is larger than {UNPACKED_MIB_MAX} MiB when it is unpacked: import it in parts")
-        })?;
-        Ok(())
-    }
-}
-
 /// Further columns are not read.
 pub(crate) const COLUMNS_MAX: usize = 256;
-const UNPACKED_MIB_MAX: usize = 256;

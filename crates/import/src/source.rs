@@ -4,23 +4,29 @@ use std::io::{self, Cursor, Read};
 
 use zip::ZipArchive;
 
+use crate::budget::{Budget, Reserve};
 use crate::cell::shown;
 use crate::delimited::{self, Fit};
 use crate::options::Layout;
-use crate::sheet::{Budget, Sheet};
+use crate::sheet::Sheet;
+use crate::workbook_memory::WorkbookMemory;
 use crate::{Result, workbook};
 
 /// Reads a CSV file, a workbook, or an archive of such files.
-pub(crate) fn sheets(bytes: &[u8], layout: Layout<'_>, fit: Fit<'_>) -> Result<Vec<Sheet>> {
-    let mut source = Source { layout, fit, unpacked: Budget::new(), cells: Budget::new() };
+pub(crate) fn sheets(
+    bytes: &[u8],
+    layout: Layout<'_>,
+    fit: Fit<'_>,
+    reserve: Reserve<'_>,
+) -> Result<Vec<Sheet>> {
+    let mut source = Source { layout, fit, budget: Budget::new(reserve) };
     source.read("", bytes)
 }
 
 struct Source<'a> {
     layout: Layout<'a>,
     fit: Fit<'a>,
-    unpacked: Budget,
-    cells: Budget,
+    budget: Budget<'a>,
 }
 
 type Archive<'a> = ZipArchive<Cursor<&'a [u8]>>;
@@ -32,8 +38,9 @@ impl Source<'_> {
             return Err(format!("this is {what}"));
         }
         if !bytes.starts_with(b"PK\x03\x04") && !bytes.starts_with(b"PK\x05\x06") {
-            return Ok(vec![delimited::read(name, bytes, self.layout, self.fit, &mut self.cells)?]);
+            return Ok(vec![delimited::read(name, bytes, self.layout, self.fit, &mut self.budget)?]);
         }
+        self.budget.reserve(DIRECTORY_FACTOR * bytes.len())?;
         let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?;
         if archive.len() > MEMBERS_MAX {
             return Err(format!("the archive has more than {MEMBERS_MAX} members"));
@@ -43,9 +50,12 @@ impl Source<'_> {
             return Err("this is an XLSB or ODS workbook: save it as XLSX or CSV".to_owned());
         }
         if has("[Content_Types].xml") || has("xl/workbook.xml") {
-            // The declared sizes may be wrong, so each member is measured before the workbook reader unpacks it.
-            (0..archive.len()).try_for_each(|at| self.unpack(&mut archive, at, &mut io::sink()))?;
-            return workbook::read(name, bytes, &mut self.cells);
+            let mut memory = WorkbookMemory::default();
+            for (at, part) in names(&archive).iter().enumerate() {
+                self.unpack(&mut archive, at, |content, size, _| memory.add_part(part, content, size))?;
+            }
+            self.budget.reserve(memory.bytes())?;
+            return workbook::read(name, bytes, &mut self.budget);
         }
         match name {
             "" => self.members(&mut archive),
@@ -54,8 +64,7 @@ impl Source<'_> {
     }
 
     fn members(&mut self, archive: &mut Archive<'_>) -> Result<Vec<Sheet>> {
-        let names: Vec<String> =
-            archive.file_names().map(|name| name.map(|it| it.into_owned()).unwrap_or_default()).collect();
+        let names = names(archive);
         let (mut sheets, mut refused) = (Vec::new(), None);
         for (at, name) in names.iter().enumerate() {
             let last = name.rsplit('/').next().unwrap_or_default().to_lowercase();
@@ -65,7 +74,11 @@ impl Source<'_> {
                 continue;
             }
             let mut bytes = Vec::new();
-            self.unpack(archive, at, &mut bytes)?;
+            self.unpack(archive, at, |content, size, budget| {
+                budget.reserve(size)?;
+                bytes.reserve_exact(size);
+                content.read_to_end(&mut bytes).map(drop).map_err(damaged)
+            })?;
             match self.read(name, &bytes) {
                 Ok(more) => sheets.extend(more),
                 // A text beside the table is often a letter.
@@ -81,14 +94,28 @@ impl Source<'_> {
         Ok(sheets)
     }
 
-    fn unpack(&mut self, archive: &mut Archive<'_>, at: usize, into: &mut impl io::Write) -> Result<()> {
+    /// Gives `read` the content of a member and its size, and checks that the member is no larger.
+    fn unpack(
+        &mut self,
+        archive: &mut Archive<'_>,
+        at: usize,
+        read: impl FnOnce(&mut dyn Read, usize, &Budget<'_>) -> Result<()>,
+    ) -> Result<()> {
         let member = archive.by_index(at).map_err(damaged)?;
-        let declared = usize::try_from(member.size()).unwrap_or(usize::MAX);
-        self.unpacked.take(declared)?;
-        let limit = declared.saturating_add(self.unpacked.left()) as u64 + 1;
-        let bytes = io::copy(&mut member.take(limit), into).map_err(damaged)?;
-        self.unpacked.take((bytes as usize).saturating_sub(declared))
+        let size = usize::try_from(member.size()).unwrap_or(usize::MAX);
+        self.budget.count_unpacked(size)?;
+        let mut content = member.take(size as u64);
+        read(&mut content, size, &self.budget)?;
+        io::copy(&mut content, &mut io::sink()).map_err(damaged)?;
+        match content.into_inner().read(&mut [0]).map_err(damaged)? {
+            0 => Ok(()),
+            _ => Err(damaged("a member is larger than it declares")),
+        }
     }
+}
+
+fn names(archive: &Archive<'_>) -> Vec<String> {
+    archive.file_names().map(|name| name.map(|it| it.into_owned()).unwrap_or_default()).collect()
 }
 
 fn damaged(error: impl std::fmt::Display) -> String {
@@ -97,6 +124,8 @@ fn damaged(error: impl std::fmt::Display) -> String {
     )
 }
 
+/// An archive may be all directory, which takes so many times its size before its members can be counted.
+const DIRECTORY_FACTOR: usize = 8;
 const MEMBERS_MAX: usize = 1_000;
 const TABLE_ENDINGS: [&str; 9] = [".csv", ".tsv", ".txt", ".xlsx", ".xlsm", ".xls", ".xlsb", ".ods", ".zip"];
 const OTHER_FORMATS: [(&[u8], &str); 6] = [

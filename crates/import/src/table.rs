@@ -6,7 +6,7 @@ use crate::cell::{self, clipped, shown};
 use crate::options::{self, Layout};
 use crate::reading::{ColumnRole, Reading};
 use crate::sheet::{COLUMNS_MAX, Row, Sheet};
-use crate::{Progress, Result, source, workbook};
+use crate::{Progress, Reserve, Result, source, workbook};
 
 /// The columns that one kind of file can have.
 pub(crate) struct Vocabulary<'a> {
@@ -49,6 +49,7 @@ impl Table {
         layout: Layout<'_>,
         vocabulary: &Vocabulary<'_>,
         reading: &mut Reading,
+        reserve: Reserve<'_>,
     ) -> Result<Table> {
         reading.roles = vocabulary.roles.iter().chain(&[IGNORE]).map(|role| (*role).to_owned()).collect();
         let given = options::pairs("--column", layout.columns)?;
@@ -60,7 +61,7 @@ impl Table {
             ));
         }
         let fit = |sheet: &Sheet| header(sheet, &given, vocabulary).map_or(0, |(_, known)| known);
-        let mut sheets = source::sheets(bytes, layout, &fit)?;
+        let mut sheets = source::sheets(bytes, layout, &fit, reserve)?;
         sheets.retain(|sheet| sheet.len() > 0);
         reading.sheets = sheets.iter().map(|it| it.name().to_owned()).filter(|it| !it.is_empty()).collect();
         if let Some(wanted) = layout.sheet.filter(|_| !sheets.is_empty()) {

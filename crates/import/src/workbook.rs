@@ -6,13 +6,14 @@ use std::io::Cursor;
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
 use crate::Result;
-use crate::sheet::{Budget, COLUMNS_MAX, Sheet};
+use crate::budget::{Budget, GROWTH, SHEET_BYTES};
+use crate::sheet::{COLUMNS_MAX, Sheet};
 
 /// The value of [`Sheet::format`] for a worksheet.
 pub(crate) const FORMAT: &str = "XLSX";
 
 /// `member` is the workbook's name in an archive, or empty.
-pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget) -> Result<Vec<Sheet>> {
+pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget<'_>) -> Result<Vec<Sheet>> {
     let mut workbook: Xlsx<_> = Xlsx::new(Cursor::new(bytes)).map_err(damaged)?;
     let visible = workbook.sheets_metadata().iter();
     let visible = visible.filter(|it| it.typ == SheetType::WorkSheet && it.visible == SheetVisible::Visible);
@@ -23,6 +24,7 @@ pub(crate) fn read(member: &str, bytes: &[u8], budget: &mut Budget) -> Result<Ve
     let mut sheets = Vec::new();
     for name in names {
         let title = if member.is_empty() { name.clone() } else { format!("{member}/{name}") };
+        budget.reserve(SHEET_BYTES + GROWTH * title.len())?;
         let mut sheet = Sheet::new(&title, FORMAT.to_owned());
         let mut reader = workbook.worksheet_cells_reader(&name).map_err(damaged)?;
         let (mut cells, mut line): (Vec<String>, u32) = (Vec::new(), 0);

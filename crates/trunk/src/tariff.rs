@@ -56,6 +56,9 @@ settings! {
         11 intrastate: Option<UnitPrice> = None, Any, since 14;
         /// The price of a minute if the caller's or the callee's US state is unknown.
         12 indeterminate: Option<UnitPrice> = None, Any, since 14;
+        /// An import sets this on the blocked rates of a deck, so that the next deck replaces them. Other blocks
+        /// [stay](../billing/import.md#what-a-deck-leaves).
+        13 imported: bool = false, Any, since 15;
     }
 }
 

@@ -19,8 +19,8 @@ use super::progress::Progress;
 use super::{LARGE, Refusal};
 use crate::access::Caller;
 use crate::etag::Condition;
-use crate::large;
 use crate::resources::put_all;
+use crate::uploads::{Turn, Upload};
 
 /// The result of importing a list of numbers.
 #[derive(Debug, Serialize, ToSchema)]
@@ -58,11 +58,12 @@ pub(crate) async fn post(
     State(node): State<NodeHandle>,
     Extension(caller): Extension<Caller>,
     Query(options): Query<NumberOptions>,
+    Extension(upload): Extension<Upload>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
     let progress = Progress::new();
-    let work = run(node, caller, options, body, progress.clone());
+    let work = run(node, caller, options, upload, body, progress.clone());
     progress.respond(&headers, async { work.await.map(Json).into_response() }).await
 }
 
@@ -70,13 +71,15 @@ async fn run(
     node: NodeHandle,
     caller: Caller,
     options: NumberOptions,
+    upload: Upload,
     body: Bytes,
     progress: Progress,
 ) -> Result<NumberImport, Refusal> {
-    let _turn = large::turn(LARGE).await;
+    let turn = upload.turn_up_to(LARGE).await;
     progress.begin("unpacking");
     let (resources, reporter) = (node.cluster().read(|state| state.resources().clone()), progress.clone());
-    let (mut report, numbers) = large::aside(move || read(&body, &options, &resources, &reporter)).await??;
+    let (mut report, numbers) =
+        turn.run(move |turn| read(turn, &body, &options, &resources, &reporter)).await??;
     if !numbers.is_empty() {
         progress.begin("storing");
         let applied =
@@ -88,6 +91,7 @@ async fn run(
 
 /// The report, and the numbers that are new or changed.
 fn read(
+    turn: &Turn,
     body: &[u8],
     options: &NumberOptions,
     resources: &Arc<Resources>,
@@ -97,9 +101,8 @@ fn read(
     let types = schema["properties"].as_object().cloned().unwrap_or_default();
     let keys: Vec<&str> = types.keys().map(String::as_str).collect();
     let mut file = Reading::default();
-    let rows = import::read_numbers(body, options, (&keys, resources), &mut file, &|done, total| {
-        progress.rows(done, total)
-    });
+    let (report, reserve) = (|done, total| progress.rows(done, total), |bytes| turn.reserve(bytes));
+    let rows = import::read_numbers(body, options, (&keys, resources), &mut file, &report, &reserve);
     let rows = rows.map_err(|why| Refusal::Content(why, Box::new(file.clone())))?;
     progress.begin("comparing");
     let (mut summary, mut changed) = (NumberChanges::default(), Vec::new());

@@ -6,7 +6,7 @@ use trunk::SmolStr;
 
 use crate::cell::{self, is_blank, is_digits, is_in, shown};
 use crate::options::{self, RateOptions};
-use crate::prefix::{self, Part};
+use crate::prefix::{self, DIGITS_MAX, Part};
 use crate::sheet::Row;
 use crate::table::Table;
 use crate::{Result, phone};
@@ -53,6 +53,9 @@ impl Destinations {
         for (name, list) in options::pairs("--origin-group", options.origin_groups.as_deref())? {
             let list =
                 prefix::list(&list, Part::Origin).map_err(|why| format!("--origin-group {name}: {why}"))?;
+            if groups.values().chain([&list]).map(Vec::len).sum::<usize>() > OF_A_ROW_MAX {
+                return Err(format!("--origin-group: the groups have more than {OF_A_ROW_MAX} prefixes"));
+            }
             groups.insert(cell::words(&name).concat(), list);
         }
         Ok(Destinations {
@@ -208,6 +211,9 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>> {
         }
         all.extend(exchanges.is_empty().then(|| format!("1{national}")));
         all.extend(exchanges.iter().map(|nxx| format!("1{national}{nxx:0>3}")));
+        if all.len() > OF_A_ROW_MAX {
+            return Err(format!("the row has more than {OF_A_ROW_MAX} prefixes"));
+        }
     }
     Ok(all)
 }
@@ -228,7 +234,6 @@ fn exact(text: &str) -> Result<&str> {
     }
 }
 
-/// E.164 §6.
-const DIGITS_MAX: usize = 15;
+const OF_A_ROW_MAX: usize = 100_000;
 const ALL_CALLERS: &str =
     "all any default other others allother allothers row restofworld restoftheworld alle tous todos";

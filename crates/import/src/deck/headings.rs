@@ -144,7 +144,7 @@ const EARLIER_WORDS: &str = "old previous prev prior last current alt alter bish
     difference diff status internal pvt";
 
 /// Each role, its headings, and the headings that give way to those. They are in lower case, without accents, spaces and noise.
-const HEADINGS: [(&str, &str, &str); 27] = [
+const HEADINGS: [(&str, &str, &str); 28] = [
     (
         "prefix",
         "prefix prefixes code codes dialcode dialcodes dialingcode dialingcodes diallingcode diallingcodes dialprefix \
@@ -275,4 +275,5 @@ const HEADINGS: [(&str, &str, &str); 27] = [
     ),
     ("exact_prefix", "", ""),
     ("tariff_increments", "", ""),
+    ("imported_block", "", ""),
 ];

@@ -17,7 +17,7 @@ use crate::cell::shown;
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::table::Table;
-use crate::{Progress, Result, money};
+use crate::{Progress, Reserve, Result, money};
 use duplicates::Keep;
 use rows::RowReader;
 
@@ -64,13 +64,14 @@ pub fn read_deck(
     options: &RateOptions,
     reading: &mut Reading,
     progress: Progress<'_>,
+    reserve: Reserve<'_>,
 ) -> Result<Deck> {
     let keeps =
         [("first", Keep::First), ("last", Keep::Last), ("highest", Keep::Highest), ("lowest", Keep::Lowest)];
     let keep = options::word("--duplicates", options.duplicates.as_deref(), &keeps)?;
-    let table = Table::find(bytes, options.layout(), &headings::vocabulary(), reading)?;
+    let table = Table::find(bytes, options.layout(), &headings::vocabulary(), reading, reserve)?;
     headings::check_unused(&table, options, reading)?;
-    let mut reader = RowReader::new(&table, options, reading)?;
+    let mut reader = RowReader::new(&table, options, reading, reserve)?;
     let has_data = reader.data_test();
     table.each_row(has_data, (reading, progress), |row, reading| reader.read(row, reading));
     let (mut deck, named) = reader.finish()?;
@@ -115,6 +116,15 @@ fn currency(
 
 fn is_code(text: &str) -> bool {
     text.len() == 3 && text.bytes().all(|b| b.is_ascii_uppercase())
+}
+
+impl Deck {
+    /// Makes its blocks count as hand-made, for a cluster that can't store the difference yet.
+    pub fn unmark_blocks(&mut self) {
+        for entry in &mut self.entries {
+            entry.rate.imported = false;
+        }
+    }
 }
 
 impl Entry {

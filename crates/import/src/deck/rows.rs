@@ -8,6 +8,7 @@ use trunk::{Rate, SmolStr, UnitPrice};
 use super::destinations::{Destinations, Origins};
 use super::status::{self, Status, Statuses};
 use super::{Deck, Entry, EntryKind, increments, titles};
+use crate::budget::{Reserve, memory_of_rate};
 use crate::cell::{self, is_blank, shown};
 use crate::date::{Dates, Order};
 use crate::money::{self, Prices};
@@ -18,7 +19,7 @@ use crate::table::Table;
 use crate::{Result, phone};
 
 /// Reads the rows of one table into a deck.
-pub(super) struct RowReader {
+pub(super) struct RowReader<'a> {
     columns: Columns,
     destinations: Destinations,
     prices: Prices,
@@ -33,6 +34,9 @@ pub(super) struct RowReader {
     currency: Option<String>,
     /// The number of rates, and an eighth of that of their origins.
     size: usize,
+    reserve: Reserve<'a>,
+    /// An error once the deck is too large; no more rows are read then.
+    room: Result<()>,
     deck: Deck,
 }
 
@@ -51,6 +55,8 @@ struct Columns {
     statuses: Vec<usize>,
     comments: Vec<usize>,
     blocked: Option<usize>,
+    /// In an export, whether a block is from a deck.
+    imported_block: Option<usize>,
     direction: Option<usize>,
     currency: Option<usize>,
     /// Columns whose values have no effect, each with its warning.
@@ -59,8 +65,13 @@ struct Columns {
     width: Option<usize>,
 }
 
-impl RowReader {
-    pub(super) fn new(table: &Table, options: &RateOptions, reading: &mut Reading) -> Result<RowReader> {
+impl<'a> RowReader<'a> {
+    pub(super) fn new(
+        table: &Table,
+        options: &RateOptions,
+        reading: &mut Reading,
+        reserve: Reserve<'a>,
+    ) -> Result<RowReader<'a>> {
         let columns = Columns::of(table);
         let cells =
             |columns: Vec<Option<usize>>| columns.into_iter().flatten().flat_map(|at| table.values(at));
@@ -93,6 +104,8 @@ impl RowReader {
             increments: increments.map_err(|why| format!("--increments: {why}"))?,
             currency: None,
             size: 0,
+            reserve,
+            room: Ok(()),
             deck: Deck { effective, ..Deck::default() },
             columns,
         };
@@ -110,23 +123,33 @@ impl RowReader {
 
     /// The deck, and the currency that its table names.
     pub(super) fn finish(self) -> Result<(Deck, Option<String>)> {
-        if self.size > SIZE_MAX {
-            return Err(format!(
-                "the deck has more than {SIZE_MAX} rates, with eight origins counted as one: import it in parts"
-            ));
-        }
+        self.room?;
         Ok((self.deck, self.currency))
     }
 
     pub(super) fn read(&mut self, row: Row<'_>, reading: &mut Reading) -> Result<()> {
-        if self.size > SIZE_MAX {
+        if self.room.is_err() {
             return Ok(());
         }
         let prefixes = self.destinations.prefixes(row)?;
         self.add(row, &prefixes, reading).inspect_err(|_| {
-            self.size += prefixes.len();
-            self.deck.skipped.extend(prefixes.iter().cloned());
+            if self.make_room(prefixes.len(), 0) {
+                self.deck.skipped.extend(prefixes.iter().cloned());
+            }
         })
+    }
+
+    /// Counts rates with so many origins each, and returns whether the deck has room for them.
+    fn make_room(&mut self, rates: usize, origins: usize) -> bool {
+        self.size += rates * (1 + origins / 8);
+        self.room = if self.size > SIZE_MAX {
+            Err(format!(
+                "the deck has more than {SIZE_MAX} rates, with eight origins counted as one: import it in parts"
+            ))
+        } else {
+            (self.reserve)(rates * memory_of_rate(origins))
+        };
+        self.room.is_ok()
     }
 
     fn add(&mut self, row: Row<'_>, prefixes: &[SmolStr], reading: &mut Reading) -> Result<()> {
@@ -138,6 +161,13 @@ impl RowReader {
         let origins = self.destinations.origins(row)?;
         self.deck.increments =
             increments::pair(row.get(self.columns.increments[3]))?.or(self.deck.increments);
+        let origin_count = match &origins {
+            Origins::Listed(origins) => origins.len(),
+            Origins::Local => 1,
+        };
+        if !self.make_room(prefixes.len() * directions.len(), origin_count) {
+            return Ok(());
+        }
         for (prefix, incoming) in
             prefixes.iter().flat_map(|prefix| directions.iter().map(move |it| (prefix, *it)))
         {
@@ -149,8 +179,7 @@ impl RowReader {
                     (vec![format!("+{code}")], if kind == EntryKind::Rate { EntryKind::Local } else { kind })
                 }
             };
-            self.size += 1 + origins.len() / 8;
-            if self.size <= SIZE_MAX && !(incoming && rate.blocked) {
+            if !(incoming && rate.blocked) {
                 let rate = Rate { prefix: prefix.clone(), incoming, origins, ..rate.clone() };
                 self.deck.entries.push(Entry { line: row.line(), rate, kind });
             }
@@ -204,6 +233,10 @@ impl RowReader {
             destination: self.name(row),
             increments: increments.or(self.increments),
             blocked: status == Status::Blocked,
+            imported: match self.columns.imported_block {
+                Some(at) => cell::truth(row.get(at))?,
+                None => status == Status::Blocked,
+            },
             effective_from,
             effective_until,
             ..Rate::default()
@@ -323,6 +356,7 @@ impl Columns {
             statuses: table.all("status").collect(),
             comments: table.all("comment").collect(),
             blocked: table.column("blocked"),
+            imported_block: table.column("imported_block"),
             direction: table.column("direction"),
             currency: table.column("currency"),
             unsupported: unsupported

@@ -13,7 +13,7 @@ const GERMAN: &str = "Beispiel GmbH;;;;;;\r\nPreisliste A-Z, gültig ab 01.01.20
 const GERMAN_RATES: &str = "+43 0.006 1/1 from 2027-01-01; +49151 0.021 60/1 from 2027-01-08; +49170 0.021 60/1 from 2027-01-08; \
     +49171 0.021 60/1 from 2027-01-08; +53 blocked from 2027-01-01";
 
-fn zipped(members: &[(&str, &[u8])]) -> Vec<u8> {
+pub(super) fn zipped(members: &[(&str, &[u8])]) -> Vec<u8> {
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
     for (name, bytes) in members {
         archive.start_file(*name, SimpleFileOptions::default()).expect("a member");
@@ -91,7 +91,7 @@ fn a_deck_is_the_same_however_it_is_saved() {
 #[test]
 fn the_report_says_which_column_was_taken_for_what() {
     let mut reading = Reading::default();
-    read_deck(GERMAN.as_bytes(), &options(), &mut reading, &|_, _| {}).unwrap();
+    read_deck(GERMAN.as_bytes(), &options(), &mut reading, &|_, _| {}, &|_| Ok(())).unwrap();
     let roles: Vec<&str> = reading.columns.iter().filter_map(|it| it.role.as_deref()).collect();
     assert_eq!(
         roles,

@@ -119,3 +119,80 @@ fn an_export_is_imported_to_the_same_tariff() {
         assert_eq!(import(into, file.as_bytes(), &options, NOW).map(|(it, _)| it), Ok(old.clone()), "{file}");
     }
 }
+
+fn block(prefix: &str) -> Rate {
+    Rate { prefix: prefix.into(), blocked: true, ..Rate::default() }
+}
+
+fn by_hand(rows: &str, rate: Rate) -> Tariff {
+    let mut tariff = tariff(rows);
+    tariff.rates.extend([rate]);
+    tariff
+}
+
+#[test]
+fn a_deck_leaves_the_rates_of_the_other_direction() {
+    let old = by_hand("31;1\n32;1\n", Rate { prefix: "+31800".into(), incoming: true, ..Rate::default() });
+    let (new, changes) = after(&old, "31;2\n", false, NOW);
+    assert_eq!((listed(&new).as_str(), changes.kept, changes.removed), ("in +31800 0; +31 2", 1, 1));
+    let (new, _) = import(Some(&new), b"Prefix,Rate,Direction\n31900,3,inbound\n", &options(), NOW).unwrap();
+    assert_eq!(listed(&new), "+31 2; in +31900 3");
+}
+
+#[test]
+fn no_deck_opens_a_hand_made_block() {
+    let mut tariff = by_hand("31;1\n", block("+53"));
+    for (row, withheld) in [
+        ("", 0),
+        ("53;1", 1),
+        ("53;1;2027-01-01", 1),
+        ("53;1;;31", 1),
+        ("53;;;;deleted", 0),
+        ("53;;;;blocked", 0),
+        ("535;;;;blocked", 0),
+        ("535;1", 1),
+    ] {
+        for amend in [false, true] {
+            let (new, changes) = after(&tariff, &format!("{row}\n31;2\n"), amend, NOW);
+            assert_eq!((listed(&new).as_str(), changes.withheld), ("+53 blocked; +31 2", withheld), "{row}");
+            assert_eq!(changes.warnings.iter().filter(|it| it.contains("--unblock")).count(), withheld);
+            tariff = new;
+        }
+    }
+    let options = RateOptions { unblock: true, ..options() };
+    assert_eq!(listed(&import(Some(&tariff), b"Prefix,Rate\n53,1\n", &options, NOW).unwrap().0), "+53 1");
+}
+
+#[test]
+fn a_deck_prices_the_calls_that_a_hand_made_block_does_not_refuse() {
+    let check = |old: Tariff, rows: &str, expected: &str| {
+        let new = after(&old, rows, false, NOW).0;
+        assert_eq!(listed(&new), expected);
+        assert_eq!(after(&new, rows, false, NOW).0, new);
+    };
+    check(by_hand("535;1\n", block("+53")), "535;2\n", "+53 blocked; +535 2");
+    let for_some = Rate { origins: vec!["+32".to_owned()], ..block("+53") };
+    check(by_hand("53;1\n", for_some), "53;2\n53;3;;31, 32\n", "+53 blocked for +32; +53 2; +53 3 for +31");
+    let for_a_time = Rate { effective_until: Some(at("2027-02-01")), ..block("+53") };
+    check(
+        by_hand("31;1\n", for_a_time),
+        "53;2\n53;3;2027-01-01\n",
+        "+53 blocked until 2027-02-01; +53 3 from 2027-02-01",
+    );
+}
+
+#[test]
+fn the_next_deck_replaces_the_blocks_of_a_deck() {
+    let old = tariff("31;1\n53;;;;blocked\n882;;;;blocked\n");
+    let exported: String = crate::tariff_to_csv(&old).collect();
+    for old in [old, import(None, exported.as_bytes(), &options(), NOW).unwrap().0] {
+        assert_eq!(listed(&after(&old, "53;2\n", false, NOW).0), "+53 2");
+    }
+}
+
+#[test]
+fn an_export_begins_with_the_columns_of_release_0_3() {
+    let released = "prefix,destination,per_minute,setup,first_increment,next_increment,effective_from,effective_until,origins,\
+                    blocked,intrastate,indeterminate,direction,exact_prefix,currency,tariff_increments,";
+    assert!(crate::tariff_to_csv(&Tariff::default()).collect::<String>().starts_with(released));
+}

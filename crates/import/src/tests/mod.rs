@@ -2,6 +2,7 @@
 
 mod decks;
 mod files;
+mod memory;
 mod merging;
 mod numbers;
 
@@ -31,7 +32,7 @@ fn import(
     now: &str,
 ) -> Result<(Tariff, RateChanges), String> {
     let mut reading = Reading::default();
-    let deck = read_deck(file, options, &mut reading, &|_, _| {})?;
+    let deck = read_deck(file, options, &mut reading, &|_, _| {}, &|_| Ok(()))?;
     match reading.problems.into_iter().next().filter(|_| !options.skip_bad_rows) {
         Some(problem) => Err(problem),
         None => merge(old, &deck, options, at(now)),

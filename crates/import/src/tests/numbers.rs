@@ -34,6 +34,7 @@ fn read(file: &str, country: Option<&str>) -> String {
         (&["e164", "trunk", "note"], &resources()),
         &mut reading,
         &|_, _| {},
+        &|_| Ok(()),
     );
     let rows = rows.expect("the file is read").into_iter();
     let rows = rows.map(|row| {

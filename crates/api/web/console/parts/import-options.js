@@ -21,6 +21,7 @@ export const IMPORTS = {
       { key: "tariff", label: "Tariff", names: "tariffs", help: "It is created if it does not exist." },
       { key: "currency", label: "Currency", help: "Empty: that of the file or the tariff." },
       { key: "amend", label: "Rates that the deck does not list", choices: [["", "are removed"], ["true", "are kept"]] },
+      { key: "unblock", label: "Hand-made blocks", choices: [["", "are kept"], ["true", "are lifted"]] },
     ],
     more: [
       { key: "date_order", label: "Date order", choices: orDetected(["dmy", "Day first"], ["mdy", "Month first"]) },
@@ -33,7 +34,7 @@ export const IMPORTS = {
       { key: "duplicates", label: "Duplicates", choices: [["", "Refuse"], "first", "last", "highest", "lowest"] },
       ...LAYOUT,
     ],
-    counts: ["new", "dearer", "cheaper", "blocked", "changed", "removed", "unchanged"],
+    counts: ["new", "dearer", "cheaper", "blocked", "changed", "removed", "unchanged", "kept"],
   },
   numbers: {
     title: "Import numbers",

@@ -157,6 +157,20 @@ fn deck_rates() -> Table {
         .key("effective_until", [("2099-01-01", "0.61 EUR"), ("1970-01-01", "unknown")], costs)
         .key("origins", [("['+3120']", "0.61 EUR"), ("['+32']", "unknown")], costs)
         .key("blocked", [("false", CALLED), ("true", REFUSED)], move |it| last(&mut calls(it)))
+        .key("imported", [("false", "1 withheld"), ("true", "0 withheld")], |it| {
+            let resources = apply(&format!("{HEAD}{it}{RATE}blocked = true\n")).expect("it is valid");
+            let options = import::RateOptions { tariff: "nl".to_owned(), ..Default::default() };
+            let deck = import::read_deck(
+                b"Prefix,Rate\n31,1",
+                &options,
+                &mut Default::default(),
+                &|_, _| {},
+                &|_| Ok(()),
+            );
+            let merged =
+                import::merge(Some(&resources.tariffs["nl"]), &deck.unwrap(), &options, machine::WallTime(0));
+            format!("{} withheld", merged.unwrap().1.withheld)
+        })
         .key("intrastate", [("'0.6'", "0.01"), ("'1.2'", "0.02")], move |it| to_new_york(it, "+17185550100"))
         .key("indeterminate", [("'0.6'", "0.01"), ("'1.2'", "0.02")], move |it| to_new_york(it, "anonymous"))
 }

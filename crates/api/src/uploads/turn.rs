@@ -1,0 +1,92 @@
+//! The right to read a file and store its contents, with the memory that this may take.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::{SMALL_FILE_BYTES, Upload, acquire};
+use crate::large;
+use crate::problem::Problem;
+
+/// One file's turn. It ends when the last reference is dropped.
+pub(crate) struct Turn {
+    reserved: AtomicUsize,
+    bytes_max: usize,
+    /// Whether the node's free memory has lowered `bytes_max`.
+    is_short: bool,
+    upload: Upload,
+    _permits: Vec<OwnedSemaphorePermit>,
+}
+
+impl Upload {
+    /// Waits for the turn of a file that takes this much memory.
+    pub(crate) async fn turn(&self, bytes: usize) -> Result<Arc<Turn>, Problem> {
+        let turn = self.turn_up_to(bytes).await;
+        turn.reserve(bytes).map_err(Problem::too_large)?;
+        Ok(turn)
+    }
+
+    /// Waits for the turn of a file that may take up to this much memory. Its reader reserves what it needs.
+    pub(crate) async fn turn_up_to(&self, bytes: usize) -> Arc<Turn> {
+        let is_small = bytes <= SMALL_FILE_BYTES;
+        let mut permits = Vec::new();
+        // A tenant's own share comes first, so that it has one large file in the queue of all tenants.
+        for share in std::iter::once(&self.own).chain(&self.common) {
+            let (semaphore, count) =
+                if is_small { (&share.small_files, bytes) } else { (&share.large_file, 1) };
+            permits.push(acquire(semaphore, count).await);
+        }
+        // Both large turns together leave memory for calls.
+        let (limit, available) = match (is_small, self.is_tenants()) {
+            (true, _) => (SMALL_FILE_BYTES, usize::MAX),
+            (false, true) => (TENANT_BYTES_MAX, self.free_memory() / 4),
+            (false, false) => (PROVIDER_BYTES_MAX, self.free_memory() / 3 * 2),
+        };
+        Arc::new(Turn {
+            reserved: AtomicUsize::new(0),
+            bytes_max: limit.min(available),
+            is_short: available < limit,
+            upload: self.clone(),
+            _permits: permits,
+        })
+    }
+}
+
+impl Turn {
+    /// Takes bytes from the turn's memory. After one refusal, all further ones are refused.
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<(), String> {
+        let before = self.reserved.fetch_add(bytes.min(self.bytes_max + 1), Ordering::Relaxed);
+        if before.saturating_add(bytes) <= self.bytes_max {
+            return Ok(());
+        }
+        let mib = self.bytes_max >> 20;
+        let cause = match (self.is_short, self.upload.is_tenants()) {
+            (true, _) => {
+                "all that this node can spare now: send it later, in parts, or to a node with more memory"
+            }
+            (false, true) => "the budget of a tenant's file: send it in parts",
+            (false, false) => "the budget of one file: send it in parts",
+        };
+        if before <= self.bytes_max {
+            tracing::warn!(
+                mib,
+                is_node_short = self.is_short,
+                "a file is refused: it needs more memory than its budget"
+            );
+        }
+        Err(format!("the file needs more than {mib} MiB of memory, which is {cause}"))
+    }
+
+    /// Does work off the HTTP thread. That work goes on if the client leaves, and keeps the turn until it ends.
+    pub(crate) async fn run<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Turn) -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        let turn = self.clone();
+        large::aside(move || work(&turn)).await
+    }
+}
+
+const PROVIDER_BYTES_MAX: usize = 3 << 30;
+const TENANT_BYTES_MAX: usize = 256 << 20;

@@ -1,0 +1,89 @@
+//! The limits of one file, and estimates of the memory that its parts take until they are stored, with all copies on the
+//! way. Memory is reserved before it is allocated.
+
+use trunk::Tariff;
+
+use crate::Result;
+use crate::numbers::NumberRow;
+
+/// Takes bytes from a memory budget, or says why it has too few.
+pub type Reserve<'a> = &'a dyn Fn(usize) -> Result<()>;
+
+/// What a file has used of its limits.
+pub(crate) struct Budget<'a> {
+    reserve: Reserve<'a>,
+    unpacked_bytes: usize,
+    cell_bytes: usize,
+    rows: usize,
+}
+
+impl<'a> Budget<'a> {
+    pub(crate) fn new(reserve: Reserve<'a>) -> Budget<'a> {
+        Budget { reserve, unpacked_bytes: 0, cell_bytes: 0, rows: 0 }
+    }
+
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<()> {
+        (self.reserve)(bytes)
+    }
+
+    /// Counts a member of an archive.
+    pub(crate) fn count_unpacked(&mut self, bytes: usize) -> Result<()> {
+        self.unpacked_bytes = self.unpacked_bytes.saturating_add(bytes);
+        if self.unpacked_bytes > UNPACKED_MIB_MAX << 20 {
+            return Err(format!(
+                "the file is larger than {UNPACKED_MIB_MAX} MiB when it is unpacked: import it in parts"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Counts a row that takes so many bytes in its sheet.
+    pub(crate) fn count_row(&mut self, bytes: usize) -> Result<()> {
+        self.rows += 1;
+        if self.rows > ROWS_MAX {
+            return Err(format!("the file has more than {ROWS_MAX} rows: import it in parts"));
+        }
+        self.cell_bytes += bytes;
+        if self.cell_bytes > CELLS_MIB_MAX << 20 {
+            return Err(format!(
+                "the file's cells, the empty ones too, take more than {CELLS_MIB_MAX} MiB of memory: remove unused \
+                 columns, or import it in parts"
+            ));
+        }
+        self.reserve(GROWTH * bytes)
+    }
+}
+
+/// The memory for a changed copy of a tariff.
+pub fn memory_to_copy(tariff: &Tariff) -> usize {
+    tariff.rates.iter().map(|rate| memory_of_rate(rate.origins.len()) / 2).sum()
+}
+
+/// For a rate of a deck.
+pub(crate) fn memory_of_rate(origins: usize) -> usize {
+    RATE_BYTES + origins * ORIGIN_BYTES
+}
+
+/// Each number of a range gets a copy of the row's settings.
+pub(crate) fn memory_of_numbers(row: &NumberRow) -> usize {
+    let of_setting = |text: &str| {
+        SETTING_BYTES + TEXT_COPIES * text.len() + ITEM_BYTES * text.matches([',', '[', '{']).count()
+    };
+    let settings: usize = row.settings.iter().map(|(_, text)| of_setting(text)).sum();
+    row.numbers.len().saturating_mul(NUMBER_BYTES + settings)
+}
+
+/// A growing vector has its old and its doubled allocation for a moment.
+pub(crate) const GROWTH: usize = 3;
+/// For the columns of a sheet.
+pub(crate) const SHEET_BYTES: usize = 32 << 10;
+const RATE_BYTES: usize = 900;
+const ORIGIN_BYTES: usize = 160;
+const NUMBER_BYTES: usize = 1_500;
+const SETTING_BYTES: usize = 80;
+const ITEM_BYTES: usize = 500;
+const TEXT_COPIES: usize = 5;
+
+const UNPACKED_MIB_MAX: usize = 256;
+const CELLS_MIB_MAX: usize = 256;
+const ROWS_MAX: usize = 3_000_000;
