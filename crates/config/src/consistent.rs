@@ -9,6 +9,7 @@ use trunk::{
 };
 
 use crate::header_rules::RULES_MAX;
+use crate::profiles;
 use crate::visit::{Complaint, Visit};
 
 /// A table of settings.
@@ -86,7 +87,13 @@ impl Consistent for Media {
 impl Consistent for Timers {
     fn complain(&self, v: &mut impl Visit) {
         // As for `expires_min`.
-        if self.min_se > self.session_expires && self.min_se != Timers::default().min_se {
+        let is_inherited = || {
+            profiles::names()
+                .into_iter()
+                .filter_map(profiles::profile)
+                .any(|profile| profile.timers.min_se == self.min_se)
+        };
+        if self.min_se > self.session_expires && !is_inherited() {
             v.complain("min_se", Complaint::new("min_se is above session_expires", ""));
         }
         if self.ring.is_zero() {
