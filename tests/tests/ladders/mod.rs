@@ -5,6 +5,7 @@ mod caller_name;
 mod carrier_registration;
 mod dialling;
 mod dns;
+mod hunting;
 mod instructions;
 mod media;
 mod menu;

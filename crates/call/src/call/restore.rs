@@ -104,6 +104,9 @@ impl Call {
         if self.application.as_ref().is_some_and(|it| !it.is_connecting()) {
             return self.run(|it| it.receive(IvrEvent::Begun));
         }
+        if let (Some(application), Some(dialer)) = (&self.application, &mut self.dialer) {
+            application.configure(dialer);
+        }
         self.resume_attempt(
             record,
             early.iter().rfind(|it| it.attempt == record.attempt).map(|it| &it.dialog),

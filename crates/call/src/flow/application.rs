@@ -25,6 +25,7 @@ use crate::flow::session;
 use crate::media::digits::digit_in;
 use crate::media::{Described, Media, playback};
 use crate::setup::dialer::Dialer;
+use crate::setup::dialer::hunt::Hunt;
 use crate::setup::invitation::Invitation;
 use crate::wire::description::described;
 use crate::wire::reject;
@@ -122,6 +123,16 @@ impl Application {
             ended: record.attempts.last().and_then(|tried| tried.ended),
             next: None,
         })
+    }
+
+    /// Gives a dialer the rules of the current step.
+    pub fn configure(&self, dialer: &mut Dialer) {
+        dialer.set_rules(self.ivr.ring(), self.hunt());
+    }
+
+    fn hunt(&self) -> Option<Hunt> {
+        let deadline = self.wait.as_ref().zip(self.ivr.queue()).map(|(wait, queue)| wait.deadline(queue));
+        self.ivr.is_at_step().then_some(Hunt { deadline })
     }
 
     /// Notes the result of an attempt for the next one.
@@ -382,7 +393,9 @@ impl Runner<'_> {
         }
         let ended = AttemptEnd { status: if self.cx.is_answered() { 200 } else { 302 }, at: self.cx.wall() };
         self.park();
-        self.dialer.as_mut()?.propose_targets(self.cx, targets, ring, self.app.ended.take().unwrap_or(ended));
+        let dialer = self.dialer.as_mut()?;
+        dialer.set_rules(ring, self.app.hunt());
+        dialer.propose_targets(self.cx, targets, self.app.ended.take().unwrap_or(ended));
         None
     }
 
@@ -393,7 +406,8 @@ impl Runner<'_> {
         if self.app.wait.as_ref().is_none_or(|it| it.is_silent) {
             self.play(Sound::Ringing);
         }
-        *self.dialer = Some(Dialer::new(self.app.admit.clone(), invite, caller));
+        let dialer = self.dialer.insert(Dialer::new(self.app.admit.clone(), invite, caller));
+        self.app.configure(dialer);
         self.dialogs.legs_mut().unbridge();
         self.media.suspend();
         self.cx.enter(Stage::Trying);

@@ -87,6 +87,29 @@ impl Ivr {
         matches!(self.steps.get(usize::from(self.state.step)), Some(Step::Queue(_)))
     }
 
+    /// Whether the targets are those of a step. The fallout, and the targets after a bot without a flow, are the trunk's own.
+    pub fn is_at_step(&self) -> bool {
+        self.step().is_some()
+    }
+
+    /// The queue in which the caller has a place.
+    pub fn queue(&self) -> Option<&Queue> {
+        match self.step()? {
+            Step::Queue(queue) if self.state.queue.is_some() => Some(queue),
+            _ => None,
+        }
+    }
+
+    /// The `ring` of the current step. That of a menu's choice is not known, since the digits are not kept.
+    pub fn ring(&self) -> Option<Duration> {
+        match self.step()? {
+            Step::Connect(connect) => connect.ring,
+            Step::Queue(queue) if self.state.queue.is_some() => queue.connect.ring,
+            Step::Queue(queue) => queue.overflow.as_ref()?.ring,
+            _ => None,
+        }
+    }
+
     /// The caller leaves its queue, for these targets or else for the next step.
     pub fn leave_queue(&mut self, overflow: Option<Connect>) -> Act {
         self.state.queue = None;

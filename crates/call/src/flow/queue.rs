@@ -36,8 +36,13 @@ impl Wait {
         now.since(self.began.0) + self.began.1
     }
 
+    /// The end of `max_wait`.
+    pub fn deadline(&self, queue: &Queue) -> Instant {
+        self.began.0 + queue.max_wait.saturating_sub(self.began.1)
+    }
+
     fn ends_at(&self) -> Option<Instant> {
-        Some(self.began.0 + self.queue.as_ref()?.max_wait.saturating_sub(self.began.1))
+        Some(self.deadline(self.queue.as_ref()?))
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -56,7 +61,12 @@ impl Runner<'_> {
         }
         let wait = self.app.wait.get_or_insert_with(|| Box::new(Wait::new(now, Duration::ZERO)));
         if wait.queue.is_some() {
-            wait.retry_at = now + if self.app.was_limited { LIMITED } else { queue.retry };
+            let retry = queue.retry.max(retry_min(
+                self.cx.attempts(),
+                targets.len(),
+                wait.deadline(&queue).since(now),
+            ));
+            wait.retry_at = now + if self.app.was_limited { LIMITED } else { retry };
         } else if queue.announce.is_some() {
             // The announcements keep their rhythm over a takeover.
             let since = wait.began.1.as_millis() % queue.every.as_millis().max(1);
@@ -137,6 +147,16 @@ impl Runner<'_> {
         }
         None
     }
+}
+
+/// The shortest pause between two rounds. The second half of a call's attempts is spread over the rest of `max_wait`, so that
+/// many busy targets do not end the wait early.
+fn retry_min(attempts: u16, targets: usize, wait_left: Duration) -> Duration {
+    if attempts < ATTEMPTS_MAX / 2 {
+        return Duration::ZERO;
+    }
+    let rounds_left = usize::from(ATTEMPTS_MAX.saturating_sub(attempts)).div_ceil(targets.max(1));
+    wait_left / u32::try_from(rounds_left.max(1)).unwrap_or(u32::MAX)
 }
 
 /// The limit that stands for a target's channels: its trunk's, or else its gateway's.

@@ -11,7 +11,7 @@ use crate::base::identity::Identity;
 use crate::base::scope::{CallTimer, Scope};
 use crate::dialogs::message::Verdict;
 use crate::media::Media;
-use crate::setup::dialer::{Dialer, End};
+use crate::setup::dialer::{Dialer, End, hunt};
 use crate::wire::challenge::{ANSWERS_MAX, is_stale, lines, topmost};
 use crate::wire::context::settings;
 use crate::wire::forwarding::Redirection;
@@ -54,13 +54,22 @@ impl Dialer {
             (response.as_deref().map(OwnedMessage::view), AttemptEnd { status, at: cx.wall() });
         let mut next = Attempt::plain(number, target, ended);
         let mut unfollowed = None;
-        if !self.retries(cx, media, view.as_ref()) && !self.hunts_on(status, view.is_some(), has_rung) {
+        if self.hunt.is_some() {
+            // An earlier person's ringing must not stop the failover of this one.
+            self.has_progressed = has_rung;
+        }
+        if self.hunt.is_some_and(|hunt| hunt.is_over(cx.now())) {
+            next.from_target = u16::MAX;
+        } else if !self.retries(cx, media, view.as_ref())
+            && !self.tries_next_host(status, view.is_some(), has_rung)
+        {
             let redirect =
                 view.as_ref().filter(|_| status / 100 == 3).and_then(|it| self.redirected(cx, target, it));
             next.onward =
                 redirect.transpose().map_err(|why| unfollowed = Some(why)).ok().flatten().unwrap_or_default();
             let after = if next.onward.is_empty() {
                 self.next_target(cx, target, status, view.is_some())
+                    .or_else(|| self.hunt.and_then(|_| hunt::next_person(&self.admit.plan.targets, target)))
             } else {
                 Some(target + 1)
             };
@@ -124,7 +133,7 @@ impl Dialer {
 
     /// Whether to fail over to the target's next host; if so, counts the failed host. There is no failover once a
     /// callee has rung: the target is reachable, and its response is final.
-    fn hunts_on(&mut self, status: u16, is_response: bool, has_rung: bool) -> bool {
+    fn tries_next_host(&mut self, status: u16, is_response: bool, has_rung: bool) -> bool {
         let hunts = self.attempt.as_ref().is_some_and(|attempt| {
             let has_failed = if is_response {
                 status == 503 && !has_rung
@@ -171,7 +180,10 @@ impl Dialer {
         response: &Message<'_>,
     ) -> Option<Result<Vec<Target>, String>> {
         let plan = &self.admit.plan;
-        let (tried, mut waiting) = plan.targets.split_at_checked(usize::from(current) + 1)?;
+        let (mut tried, mut waiting) = plan.targets.split_at_checked(usize::from(current) + 1)?;
+        // Each target of a hunt is a new request: the redirects of earlier targets and rounds are no loop.
+        let first = self.hunt.and_then(|_| tried.iter().rposition(|it| it.redirected.is_none())).unwrap_or(0);
+        tried = tried.get(first..)?;
         let (target, resources) = (tried.last()?, cx.resources());
         if planted("redirect-waiting-contact-twice") {
             waiting = &[];
@@ -185,7 +197,7 @@ impl Dialer {
             let mut forwarded = forwarded.map_err(|reject| refusal.set(reject.to_string())).ok()?;
             pass_called(resources, &target.party, user, &mut forwarded);
             // Do not forward to a URI that is already in the plan.
-            forwarded.targets.retain(|it| plan.targets.iter().all(|known| known.uri != it.uri));
+            forwarded.targets.retain(|it| plan.targets.iter().skip(first).all(|known| known.uri != it.uri));
             Some(forwarded)
         };
         let (offered, settings) = (offered(response), settings(resources, &target.party)?);

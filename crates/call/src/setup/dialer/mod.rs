@@ -3,6 +3,7 @@
 mod asking;
 mod failover;
 mod host_failover;
+pub(crate) mod hunt;
 
 use crate::media::transcoding::is_listed;
 use crate::wire::description::description;
@@ -34,6 +35,7 @@ use crate::dialogs::new_invite;
 use crate::media::Media;
 use crate::media::early_session::Early;
 use crate::setup::dialer::host_failover::HostFailover;
+use crate::setup::dialer::hunt::Hunt;
 use crate::setup::lookup::Lookup;
 use crate::wire::challenge::AccountAt;
 use crate::wire::context::settings;
@@ -79,6 +81,8 @@ pub(crate) struct Dialer {
     has_progressed: bool,
     /// The ring timeout for each callee, if the application sets one.
     ring: Option<Duration>,
+    /// Present while the targets are those of a queue or a menu.
+    hunt: Option<Hunt>,
     /// The slow lookups about the caller that the first attempt waits for.
     lookup: Option<Box<Lookup>>,
 }
@@ -156,6 +160,7 @@ impl Dialer {
             resolving,
             has_progressed,
             ring,
+            hunt: None,
             lookup: None,
         })
     }
@@ -252,16 +257,15 @@ impl Dialer {
         cx.await_commit();
     }
 
-    /// Proposes to call further targets, each for as long as `ring` or its own setting.
-    pub fn propose_targets(
-        &mut self,
-        cx: &mut Scope,
-        onward: Vec<Target>,
-        ring: Option<Duration>,
-        ended: AttemptEnd,
-    ) {
-        let from_target = u16::try_from(self.admit.plan.targets.len()).unwrap_or(u16::MAX);
+    /// Sets the application's rules for its targets. Without `ring`, each target's own setting applies.
+    pub const fn set_rules(&mut self, ring: Option<Duration>, hunt: Option<Hunt>) {
         self.ring = ring;
+        self.hunt = hunt;
+    }
+
+    /// Proposes to call further targets.
+    pub fn propose_targets(&mut self, cx: &mut Scope, onward: Vec<Target>, ended: AttemptEnd) {
+        let from_target = u16::try_from(self.admit.plan.targets.len()).unwrap_or(u16::MAX);
         self.propose(cx, Attempt { onward, ..Attempt::plain(cx.attempts(), from_target, ended) });
     }
 
@@ -314,6 +318,7 @@ impl Dialer {
         }
         media.restart();
         if let Some(ring) = cx.settings(Side::Egress).map(|it| self.ring.unwrap_or(it.timers.ring)) {
+            let ring = self.hunt.map_or(ring, |hunt| hunt.limit_ring(cx.now(), ring));
             cx.set_timer(CallTimer::Ring, ring);
         }
         let fixed = target_address(chosen).map(|address| Hop { transport: chosen.transport, address });
