@@ -3,7 +3,7 @@
 use record::{CallId, Side};
 use serde::{Deserialize, Serialize};
 use trunk::settings::RecordingFormat;
-use trunk::{Name, ServiceUrl, TargetSpec};
+use trunk::{Name, Party, ServiceUrl, TargetSpec};
 
 /// One order. It is repeated until the call's record shows it, and carried out once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,13 +35,15 @@ pub enum Action {
     Listen(ServiceUrl, [bool; 2]),
     /// Detach the listeners.
     StopListening,
+    /// Replace a leg to which this party has transferred or forwarded the call. That party is the transferor.
+    TransferFor(Party, Order),
 }
 
 impl Action {
     /// Its name in events and in the audit log.
     pub const fn word(&self) -> &'static str {
         match self {
-            Action::Transfer(_) | Action::Connect(_) => "transfer",
+            Action::Transfer(_) | Action::TransferFor(..) | Action::Connect(_) => "transfer",
             Action::Play(..) => "play",
             Action::Digits(..) => "digits",
             Action::Record(..) => "record",

@@ -48,7 +48,10 @@ impl Call {
         }
         let result = match &order.action {
             Action::Transfer(transfer) => {
-                self.transferring().order(transfer, order.tenant.is_some()).map_err(|it| it.text)
+                self.transferring().order(transfer, None, order.tenant.is_some()).map_err(|it| it.text)
+            }
+            Action::TransferFor(party, transfer) => {
+                self.transferring().order(transfer, Some(party), order.tenant.is_some()).map_err(|it| it.text)
             }
             Action::Connect(spec) => {
                 let mut result = Err("no flow or bot has the call any more");

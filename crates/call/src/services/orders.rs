@@ -63,7 +63,7 @@ impl Serving<'_> {
                 let stopped: Vec<_> = self.state.record.listeners.extract_if(.., is_own).collect();
                 stopped.iter().for_each(|it| self.attach(it.number, None));
             }
-            Action::Transfer(_) | Action::Connect(_) => {}
+            Action::Transfer(_) | Action::TransferFor(..) | Action::Connect(_) => {}
         }
         Ok(())
     }

@@ -90,7 +90,7 @@ impl Transferring<'_> {
     fn try_replace(&mut self, invite: &OwnedMessage, flow: Flow, voucher: &Voucher) -> Result<(), Answer> {
         let view = invite.view();
         let side = self.replaced_side(&view, voucher)?;
-        self.check_replaceable(side)?;
+        self.check_replaceable(side, None)?;
         let theirs = Bytes::copy_from_slice(&described(invite));
         let own_flow = self.cx.flow_here(flow).filter(|_| !theirs.is_empty());
         let own_flow =

@@ -56,8 +56,13 @@ impl Destination {
 }
 
 impl Transferring<'_> {
-    /// Begins a transfer that the API has ordered. `is_restricted`: a tenant has.
-    pub fn order(&mut self, Order { side, target }: &Order, is_restricted: bool) -> Result<(), Answer> {
+    /// Begins a transfer that the API has ordered. `is_restricted`: a tenant has. The default `transferor` is the leg's party.
+    pub fn order(
+        &mut self,
+        Order { side, target }: &Order,
+        transferor: Option<&Party>,
+        is_restricted: bool,
+    ) -> Result<(), Answer> {
         let destination = match target {
             Target::Number(number) => {
                 Destination { user: trunk::escaped(number).into_owned(), ..Destination::default() }
@@ -68,7 +73,7 @@ impl Transferring<'_> {
                 Destination { replaces: Some(replaces), names_call_only: true, ..Destination::default() }
             }
         };
-        self.dial(*side, &destination).inspect_err(|_| self.cx.note("transfer-refused"))?;
+        self.dial(*side, transferor, &destination).inspect_err(|_| self.cx.note("transfer-refused"))?;
         self.commit();
         Ok(())
     }
@@ -78,7 +83,7 @@ impl Transferring<'_> {
         if self.state.legs_added > 0 {
             return None;
         }
-        if self.dial(Side::Ingress, &Destination::of(spec, is_restricted)).is_err() {
+        if self.dial(Side::Ingress, None, &Destination::of(spec, is_restricted)).is_err() {
             self.cx.note("transfer-refused");
             return Some(Hangup::ours("the second target can't be called"));
         }
@@ -87,8 +92,13 @@ impl Transferring<'_> {
     }
 
     /// Prepares the internal INVITE that is to replace the leg of a side. It is sent after the next commit.
-    pub(super) fn dial(&mut self, side: Side, to: &Destination) -> Result<(), Answer> {
-        let party = self.check_replaceable(side)?;
+    pub(super) fn dial(
+        &mut self,
+        side: Side,
+        transferor: Option<&Party>,
+        to: &Destination,
+    ) -> Result<(), Answer> {
+        let party = self.check_replaceable(side, transferor)?;
         let context = self.cx.context();
         let replaced = to.replaces.as_deref().and_then(Replaces::parse).and_then(|it| it.call());
         if replaced == Some(self.cx.id()) {
@@ -249,6 +259,17 @@ impl Transferring<'_> {
     }
 }
 
+/// The number of the leg that leaves. The leg of an earlier transfer has none, so the trunk's own stands for it.
+fn transferor_number(identity: &Identity, side: Side, transferor: &Party) -> String {
+    let resources = identity.resources();
+    match transferor.trunk().and_then(|name| resources.trunks.get(name)) {
+        Some(trunk) if identity.is_internal(side) && !identity.is_placed() => {
+            resources.default_caller_id(trunk).into_owned()
+        }
+        _ => identity.number(side).to_owned(),
+    }
+}
+
 fn write_invite(
     identity: &Identity,
     (side, number): (Side, u16),
@@ -256,7 +277,8 @@ fn write_invite(
     to: &Destination,
     offer: &[u8],
 ) -> Option<Bytes> {
-    let (domain, own) = (&identity.context().domain, identity.number(side));
+    let domain = &identity.context().domain;
+    let own = &transferor_number(identity, side, &party);
     let is_withheld = identity.is_withheld() && side == Side::Egress;
     let transferee = Some(identity.number(side.other())).filter(|it| !is_withheld && it.starts_with('+'));
     // Both targets of a placed call see its caller ID, and it is nobody's diversion.

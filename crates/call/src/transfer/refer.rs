@@ -61,7 +61,7 @@ impl Transferring<'_> {
         if !must_be_local && !self.is_local(side) {
             return self.pass_on((index, number), side, &destination);
         }
-        self.dial(side, &destination)?;
+        self.dial(side, None, &destination)?;
         (self.state.last_refer, self.state.accepted) = (Some((side, id)), Some(number));
         if !suppresses_subscription(&view) {
             self.state.notifiers.push(Notifier::new(Subscription { side, id, status: 100 }));

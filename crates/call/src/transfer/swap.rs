@@ -41,12 +41,11 @@ impl Stale {
 }
 
 impl Transferring<'_> {
-    /// Whether the leg of a side can be replaced now. Gives its party.
-    pub(super) fn check_replaceable(&self, side: Side) -> Result<Party, Answer> {
+    /// Whether the leg of a side can be replaced now. Gives the transferor, by default the leg's party.
+    pub(super) fn check_replaceable(&self, side: Side, transferor: Option<&Party>) -> Result<Party, Answer> {
         let placer = Some(self.cx.caller()).filter(|_| side == Side::Ingress && self.cx.is_placed());
-        let party = self
-            .cx
-            .party_of(side)
+        let party = transferor
+            .or(self.cx.party_of(side))
             .or(placer)
             .filter(|_| !self.is_in_flow && self.state.legs_added < LEGS_MAX);
         let party = party.ok_or_else(|| Answer::new(403, "transfer: this leg can't be replaced"))?;
