@@ -122,6 +122,11 @@ pub enum AttachmentEvent {
     Gap(u32, u32),
 }
 
+impl AttachmentEvent {
+    /// The attachment gets no audio, because the relay can't decode it.
+    pub const UNDECODABLE: AttachmentEvent = AttachmentEvent::Failed("codec");
+}
+
 /// Connects files and streams to the world.
 pub trait AttachmentServices: Send + Sync + 'static {
     /// Begins a file or a stream without waiting. Dropping the result ends it.

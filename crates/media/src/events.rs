@@ -29,6 +29,8 @@ pub(crate) enum Event {
     Digit(char),
     /// The voice bot with this number has closed, and its audio has been played.
     Finishing(u16),
+    /// The attachment with this number lacks a peer's audio, which can't be decoded.
+    Undecodable(u16),
 }
 
 /// Events in the order in which they occurred.

@@ -198,6 +198,9 @@ impl RelaySession {
             Event::Info { digit, ms } => RelayEvent::Typed { id, side, digit, ms },
             Event::Finished { number, had_audio } => RelayEvent::Said { id, number, heard: had_audio },
             Event::Digit(digit) => RelayEvent::Digit { id, digit },
+            Event::Undecodable(number) => {
+                RelayEvent::Attachment { id, number, event: AttachmentEvent::UNDECODABLE }
+            }
             Event::Finishing(number) => RelayEvent::Attachment { id, number, event: AttachmentEvent::Closed },
         })
     }

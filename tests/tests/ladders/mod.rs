@@ -15,6 +15,7 @@ mod portability;
 mod prepaid;
 mod providers;
 mod quality;
+mod recorded_codecs;
 mod reserves;
 mod slow_hook;
 mod suspension;

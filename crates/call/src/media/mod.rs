@@ -8,6 +8,7 @@ mod offers;
 mod place;
 pub(crate) mod playback;
 mod relay;
+pub(crate) mod samples;
 mod score;
 pub(crate) mod security;
 mod timeout;
@@ -28,6 +29,7 @@ use crate::media::digits::{Events, has_digits, takes_events, without_events};
 use crate::media::early_session::EarlySession;
 use crate::media::latch::Latch;
 use crate::media::place::Fallback;
+use crate::media::samples::Samples;
 use crate::media::security::{Said, is_secured_as};
 use crate::media::timeout::Inactivity;
 use crate::wire::allowed::Choice;
@@ -66,6 +68,8 @@ pub(crate) struct Media {
     is_costly: bool,
     /// Whether the relay needs the formats although it may not transcode.
     describes_audio: bool,
+    /// The need of the call's files and listeners for decoded audio.
+    samples: Samples,
     /// Whether this is an emergency call. Kept until the caller's ACK.
     is_emergency: bool,
     /// A message that waits for ports.
@@ -172,6 +176,7 @@ impl Media {
             marks,
             refusals,
             describes_audio: record.ivr.is_some(),
+            samples: record.services.as_deref().map(Samples::of).unwrap_or_default(),
             resumed: true,
             ..Media::new(identity, &record.admit, offer, true)
         };
@@ -418,18 +423,35 @@ impl Media {
         if let Some(body) = self.as_many_lines(to, &session, said) {
             return self.rewrite(identity, to, &body, (said, may_translate));
         }
+        let narrowed = self.narrowed(identity, to, &session, said)?;
+        let narrowed = narrowed.as_deref().and_then(|it| Session::parse(it).ok());
+        match &narrowed {
+            Some(narrowed) => {
+                self.translate_and_rewrite(identity, to, (body, narrowed), (said, may_translate))
+            }
+            None => self.translate_and_rewrite(identity, to, (body, &session), (said, may_translate)),
+        }
+    }
+
+    fn translate_and_rewrite(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        (body, session): (&Bytes, &Session<'_>),
+        (said, may_translate): (Said<'_>, bool),
+    ) -> Result<Bytes, Answer> {
         let translated = (may_translate && self.ports.is_some())
-            .then(|| self.translated(identity, to, &session, said))
+            .then(|| self.translated(identity, to, session, said))
             .flatten();
         let parsed = translated.as_deref().and_then(|it| Session::parse(it).ok());
         self.is_recoding |= parsed.is_some() && matches!(said, Said::Offer) && self.offers().is_some();
         match &parsed {
             Some(translated) => self.rewrite_session(identity, to, (body, translated), (said, true)),
-            None => self.rewrite_session(identity, to, (body, &session), (said, false)),
+            None => self.rewrite_session(identity, to, (body, session), (said, false)),
         }
     }
 
-    /// `session` is `body`, or its translation.
+    /// `session` is `body`, narrowed or translated where that is needed.
     fn rewrite_session(
         &mut self,
         identity: &Identity,
@@ -600,6 +622,11 @@ impl Media {
             return Err(Answer::new(491, "media.mode: the far side can't be asked yet"));
         }
         self.follow_family(identity, to, offer);
+        let narrowed = match Session::parse(far) {
+            Ok(far) => self.narrowed(identity, to, &far, Said::Answer(offer))?,
+            Err(_) => None,
+        };
+        let far = narrowed.as_deref().unwrap_or(far);
         let translated =
             Session::parse(far).ok().and_then(|far| self.translated(identity, to, &far, Said::Answer(offer)));
         let far = Session::parse(translated.as_deref().unwrap_or(far)).ok();

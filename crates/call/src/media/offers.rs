@@ -22,7 +22,8 @@ impl Media {
 
     /// An offer for a callee whose caller has made none. The callee's answer becomes the offer to the caller.
     pub(super) fn first_offer(&mut self, identity: &Identity) -> Result<Bytes, Answer> {
-        let session = parse(EVERY_CODEC)?;
+        let narrowed = self.narrowed(identity, Side::Egress, &parse(EVERY_CODEC)?, Said::Offer)?;
+        let session = parse(narrowed.as_deref().unwrap_or(EVERY_CODEC))?;
         let choice = identity.allowed(Side::Egress, true).choose(&session);
         let codecs = match &choice {
             Choice::All => Codecs::Keep,
@@ -41,6 +42,7 @@ impl Media {
     /// An offer in place of a re-INVITE without one: the current session, off hold (RFC 6337 §5.3).
     pub fn renewed_offer(&mut self, identity: &Identity, to: Side) -> Result<Bytes, Answer> {
         let ours = self.ours(to);
+        let ours = self.narrowed(identity, to, &parse(&ours)?, Said::Offer)?.unwrap_or_else(|| ours.clone());
         let session = parse(&ours)?;
         let directions: Directions = session.media().iter().map(|_| Direction::SendRecv).collect();
         let security = self.securities(identity, to, &session, Said::Offer)?;
@@ -80,6 +82,6 @@ fn parse(body: &[u8]) -> Result<Session<'_>, Answer> {
 }
 
 /// The codecs with a static payload type (RFC 3551 §6), and telephone events. Addresses and the port are replaced.
-const EVERY_CODEC: &[u8] = b"v=0\r\no=- 0 0 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n\
+pub(super) const EVERY_CODEC: &[u8] = b"v=0\r\no=- 0 0 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n\
     m=audio 9 RTP/AVP 8 0 9 18 101\r\na=rtpmap:8 PCMA/8000\r\na=rtpmap:0 PCMU/8000\r\na=rtpmap:9 G722/8000\r\n\
     a=rtpmap:18 G729/8000\r\na=rtpmap:101 telephone-event/8000\r\na=fmtp:101 0-15\r\na=ptime:20\r\na=sendrecv\r\n";

@@ -145,6 +145,7 @@ impl Media {
         let mut media = Media {
             ports: self.ports.clone(),
             secures: self.secures,
+            samples: self.samples,
             under_tls: self.under_tls,
             ..Media::default()
         };

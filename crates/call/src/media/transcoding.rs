@@ -17,7 +17,7 @@ use crate::media::security::Said;
 
 impl Media {
     /// Whether the call may be transcoded at all.
-    fn may_transcode(&self, identity: &Identity) -> bool {
+    pub(super) fn may_transcode(&self, identity: &Identity) -> bool {
         let forbids = |side| identity.settings(side).is_some_and(|it| it.media.transcode == Transcode::Never);
         self.is_anchored()
             && !Side::BOTH.into_iter().any(forbids)
@@ -85,11 +85,17 @@ impl Media {
         (!codecs.is_empty()).then(|| with_events(codecs, own, &[audio]))
     }
 
-    /// Whether the current target has refused the caller's own codecs. A first refusal of SRTP is about that.
+    /// Whether the current target has refused all of the caller's own codecs.
     fn is_retry(&self, identity: &Identity) -> bool {
+        let refusals = self.codec_refusals(identity);
+        refusals > 1 || (refusals == 1 && !self.withholds_codecs(identity))
+    }
+
+    /// The number of offers that the current target has refused for their codecs. A first refusal of SRTP is about that.
+    pub(super) fn codec_refusals(&self, identity: &Identity) -> u8 {
         let offers_keys =
             self.can_secure(Side::Egress) && self.wish(identity, Side::Egress) == Srtp::Optional;
-        self.refusals > u8::from(offers_keys)
+        self.refusals.saturating_sub(u8::from(offers_keys))
     }
 
     /// Whether a callee that has sent 488 gets another INVITE, with the codecs that it was not offered.
@@ -97,7 +103,7 @@ impl Media {
         if self.is_retry(identity) || self.is_recoding {
             return false;
         }
-        let (refusals, invited) = (std::mem::replace(&mut self.refusals, 2), self.invited());
+        let (refusals, invited) = (std::mem::replace(&mut self.refusals, 3), self.invited());
         let offer = Session::parse(&invited)
             .ok()
             .and_then(|it| self.translated(identity, Side::Egress, &it, Said::Offer));
@@ -258,12 +264,26 @@ fn in_use<'a>(
     })
 }
 
+/// As [`in_use`]. If the relay lacks that codec, the first shared one in our order, which the peer should send (RFC 3264 §7).
+pub(super) fn for_relay<'a>(
+    theirs: &sdp::Media<'a>,
+    ours: Option<&sdp::Media<'_>>,
+    settings: Option<&Settings>,
+) -> Option<Codec<'a>> {
+    let used = in_use(theirs, ours, settings)?;
+    if AudioCodec::from_name(used.name).is_some() {
+        return Some(used);
+    }
+    let first = in_use(ours?, Some(theirs), settings)?;
+    theirs.codecs().find(|codec| codec.is(first.name))
+}
+
 fn format(
     theirs: &sdp::Media<'_>,
     ours: Option<&sdp::Media<'_>>,
     settings: Option<&Settings>,
 ) -> Option<AudioFormat> {
-    let used = in_use(theirs, ours, settings)?;
+    let used = for_relay(theirs, ours, settings)?;
     let codec = AudioCodec::from_name(used.name)?;
     // A peer should send with the payload types of our SDP. Some use their own.
     let all = || ours.into_iter().chain([theirs]).flat_map(sdp::Media::codecs);

@@ -22,6 +22,7 @@ use crate::base::hangup::Hangup;
 use crate::base::io::RelayChange;
 use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::Dialogs;
+use crate::media::samples::Samples;
 use crate::media::{Media, playback};
 use crate::wire::bot::StreamFacts;
 use crate::wire::context::settings;
@@ -192,7 +193,6 @@ impl Serving<'_> {
         let file = RecordedFile { number, name, began_ms, is_required };
         self.attach_file(&file);
         self.state.record.files.push(file);
-        self.state.note("recorded".to_owned());
     }
 
     fn attach_file(&mut self, file: &RecordedFile) {
@@ -276,8 +276,13 @@ impl Serving<'_> {
         }
     }
 
-    /// Takes the news of a file or a listener.
+    /// Takes an event of a file, a recorder or a listener.
     pub fn attachment_event(&mut self, number: u16, event: AttachmentEvent) {
+        let recorder =
+            self.state.recorders.iter_mut().find(|it| it.leg().is_some_and(|leg| leg.number == number));
+        if let (Some(recorder), AttachmentEvent::Failed(why)) = (recorder, event) {
+            return recorder.fail(why);
+        }
         let file = self.state.record.files.iter().find(|it| it.number == number).map(|it| it.is_required);
         match (file, event) {
             (Some(_), AttachmentEvent::Gap(from, to)) => {
@@ -292,8 +297,11 @@ impl Serving<'_> {
             (Some(_), AttachmentEvent::Delayed) => self.state.note("recording-delayed".to_owned()),
             (Some(is_required), AttachmentEvent::Failed(why)) => {
                 self.state.note(format!("recording-failed:{why}"));
-                self.state.lost =
-                    self.state.lost.or(is_required.then_some("recording.required: the file can't be stored"));
+                if is_required && event == AttachmentEvent::UNDECODABLE {
+                    self.state.lost = Some("recording.required: the audio can't be decoded");
+                } else if is_required {
+                    self.state.lost = Some("recording.required: the file can't be stored");
+                }
             }
             (_, event) => {
                 let Some(at) = self.state.record.listeners.iter().position(|it| it.number == number) else {
@@ -330,6 +338,7 @@ impl Serving<'_> {
 
     /// Does whatever is due, and commits what has changed. Gives a reason to end the call, if there is one.
     pub fn tend(&mut self) -> Option<Hangup> {
+        self.check_codecs();
         if !is_committing(self.cx) || self.cx.has_ended() {
             self.send_digits();
             self.tend_recorders();
@@ -342,6 +351,27 @@ impl Serving<'_> {
             self.cx.propose(Change::Services(Box::new(self.state.record.clone())), Waiting::Services);
         }
         self.state.lost.take().filter(|_| self.cx.is_active()).map(Hangup::ours)
+    }
+
+    /// Reports whether the negotiated codecs give the files and listeners any audio, and keeps later offers to those that do.
+    fn check_codecs(&mut self) {
+        let record = &self.state.record;
+        let samples = Samples::of(record);
+        self.media.set_samples(samples);
+        if samples == Samples::Unused {
+            return;
+        }
+        match self.media.is_decodable() {
+            Some(true) if !record.files.is_empty() => self.state.note("recorded".to_owned()),
+            Some(false) => {
+                let files = record.files.iter().map(|it| it.number);
+                let numbers: Vec<u16> = files.chain(record.listeners.iter().map(|it| it.number)).collect();
+                for number in numbers {
+                    self.attachment_event(number, AttachmentEvent::UNDECODABLE);
+                }
+            }
+            Some(true) | None => {}
+        }
     }
 
     fn tend_recorders(&mut self) {

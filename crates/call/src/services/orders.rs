@@ -43,6 +43,14 @@ impl Serving<'_> {
                 return Err(NO_AUDIO);
             }
             Action::Digits(to, digits) => self.state.digits.push((*to, digits.clone())),
+            Action::Record(..) if self.media.is_decodable() == Some(false) => {
+                self.state.note("recording-failed:codec".to_owned());
+                return Err(UNDECODABLE);
+            }
+            Action::Listen(..) if self.media.is_decodable() == Some(false) => {
+                self.state.note("stream-failed:codec".to_owned());
+                return Err(UNDECODABLE);
+            }
             Action::Record(format, tenant) => self.record_to_file(*format, tenant.as_ref(), false),
             Action::Pause(is_paused) => return self.pause(*is_paused, tenant),
             Action::Listen(..) if self.state.record.listeners.len() >= LISTENERS_MAX => {
@@ -114,6 +122,8 @@ impl Serving<'_> {
 }
 
 const NO_AUDIO: &str = "that leg has no audio in PCMA, PCMU, G.722 or Opus";
+const UNDECODABLE: &str =
+    "the call's codec can't be decoded; limit media.codecs to PCMA, PCMU, G722 and opus";
 const ORDERS_MAX: usize = 64;
 const LISTENERS_MAX: usize = 4;
 const DIGIT_MS: u16 = 100;

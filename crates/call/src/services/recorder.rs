@@ -103,6 +103,11 @@ impl Recorder {
         }
     }
 
+    /// The relay can't serve this recorder.
+    pub const fn fail(&mut self, why: &'static str) {
+        self.failure = Some(why);
+    }
+
     pub fn unreachable(&mut self, now: Instant, flow: Flow) {
         if let Some((client, _)) = self.request.as_mut().filter(|(it, _)| it.goes_along(flow)) {
             client.handle(now, ClientInput::TransportError);

@@ -48,6 +48,11 @@ pub(super) fn answer(
 ) -> Result<Bytes, Answer> {
     let offered = Session::parse(offer).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
     let remaining = resumed(remaining);
+    let decodable = match Session::parse(&remaining) {
+        Ok(far) => media.narrowed(identity, side, &far, Said::Answer(offer))?,
+        Err(_) => None,
+    };
+    let remaining = decodable.unwrap_or(remaining);
     let far = Session::parse(&remaining).ok().and_then(|far| narrowed(&far, common_codec(&far, &offered)?));
     // The relay may be able to transcode.
     let far = far.or_else(|| media.is_anchored().then(|| remaining.clone()));

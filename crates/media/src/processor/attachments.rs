@@ -17,6 +17,10 @@ pub(crate) struct Attachments {
     all: Vec<(u16, Attached)>,
     is_paused: bool,
     parts: VecDeque<(u16, AttachmentOutput)>,
+    /// For each side, the packets in a row that could not be decoded.
+    undecoded: [u8; 2],
+    /// The attachments that lack those packets, until that is reported.
+    failed: Vec<u16>,
 }
 
 #[derive(Debug)]
@@ -69,6 +73,7 @@ impl Attachments {
             (Some(Attachment::Recording(file)), None) => Attached::Tape(Tape::new(now, file.offset)),
             (Some(Attachment::Stream(stream)), None) => Attached::Stream(Box::new(Stream::new(now, stream))),
         };
+        self.undecoded = [0; 2];
         self.all.push((number, attached));
     }
 
@@ -96,6 +101,7 @@ impl Attachments {
         chunk: Chunk<'_>,
         out: &mut VecDeque<Generated>,
     ) {
+        *of(&mut self.undecoded, from) = 0;
         for (_, attached) in &mut self.all {
             match attached {
                 Attached::Stream(stream) if stream.is_bot() || !self.is_paused => {
@@ -124,6 +130,33 @@ impl Attachments {
                 of(forks, from).iter_mut().for_each(|fork| fork.pass(now, header, payload, out));
             }
         }
+        if !self.is_paused && header.payload != COMFORT_NOISE && payload.len() > EVENT_BYTES {
+            self.count_undecoded(from, header.payload);
+        }
+    }
+
+    fn count_undecoded(&mut self, from: RelaySide, payload: u8) {
+        let count = of(&mut self.undecoded, from);
+        *count += 1;
+        if *count < UNDECODED_MAX {
+            return;
+        }
+        *count = 0;
+        for (number, attached) in &mut self.all {
+            let lacks_audio = match attached {
+                Attached::Forks(forks) => of(forks, from).as_ref().is_some_and(|fork| !fork.passes(payload)),
+                Attached::Tape(_) => true,
+                Attached::Stream(stream) => stream.has_track(from),
+            };
+            if lacks_audio && !self.failed.contains(number) {
+                self.failed.push(*number);
+            }
+        }
+    }
+
+    /// An attachment that gets no audio from a peer, because it can't be decoded.
+    pub(super) fn poll_failed(&mut self) -> Option<u16> {
+        self.failed.pop()
     }
 
     pub(super) fn digit(&mut self, digit: char) {
@@ -172,3 +205,10 @@ impl Attachments {
         })
     }
 }
+
+/// Two seconds at the usual packet time. A peer may change its codec shortly before the relay has the new SDP.
+const UNDECODED_MAX: u8 = 100;
+/// The payload type of RFC 3389.
+const COMFORT_NOISE: u8 = 13;
+/// Telephone events and keep-alives are no longer than this.
+const EVENT_BYTES: usize = 4;

@@ -70,9 +70,14 @@ impl Fork {
         self.source.touch(now);
     }
 
+    /// Whether the recorder takes this payload type unchanged.
+    pub fn passes(&self, payload: u8) -> bool {
+        self.track.passed == Some(payload)
+    }
+
     /// Passes a packet of a codec that can't be decoded, if the recorder takes it.
     pub fn pass(&mut self, now: Instant, header: &RtpHeader, payload: &[u8], out: &mut VecDeque<Generated>) {
-        if self.track.passed != Some(header.payload) {
+        if !self.passes(header.payload) {
             return;
         }
         let before =

@@ -160,7 +160,11 @@ impl Processor {
         let Processor { audio, peers: [ingress, egress], attachments, packets, events, listener, .. } = self;
         let (peer, far) = if side == RelaySide::Ingress { (ingress, egress) } else { (egress, ingress) };
         let Some(format) = audio.of(side) else {
-            return attachments.pass(now, side, &header, payload, packets);
+            // After a late offer, G.711 or G.722 may arrive before the answer that gives the format.
+            if !matches!(header.payload, 0 | 8 | 9) {
+                attachments.pass(now, side, &header, payload, packets);
+            }
+            return;
         };
         peer.reports.received_rtp(now, &header, format.codec.clock_rate());
         let mut far = far.outbound.as_mut().filter(|_| transcodes && is_heard);
@@ -189,6 +193,8 @@ impl Processor {
                     packets,
                 );
             }
+        } else if event.is_none() && is_heard {
+            attachments.pass(now, side, &header, payload, packets);
         }
         let Some(key) = key else { return };
         far.into_iter().filter(|_| is_converted).for_each(|far| far.key(now, key));
@@ -279,6 +285,7 @@ impl Processor {
         self.events
             .pop_front()
             .or_else(|| Some((RelaySide::Ingress, Event::Finishing(self.attachments.poll_finished()?))))
+            .or_else(|| Some((RelaySide::Ingress, Event::Undecodable(self.attachments.poll_failed()?))))
     }
 }
 

@@ -51,6 +51,10 @@ impl Stream {
         self.playout.is_some()
     }
 
+    pub fn has_track(&self, from: RelaySide) -> bool {
+        SIDES.iter().zip(&self.tracks).any(|(side, track)| *side == from && track.is_some())
+    }
+
     pub fn write(&mut self, now: Instant, from: RelaySide, chunk: Chunk<'_>) {
         let elapsed = samples_in(now.since(self.began));
         let Some(track) = of(&mut self.tracks, from).as_mut().filter(|it| it.sent < elapsed + AHEAD_MAX)

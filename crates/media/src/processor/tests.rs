@@ -143,3 +143,16 @@ fn the_tones_of_a_digit_in_a_pause_are_not_recorded() {
     // 8 is the A-law's value nearest to silence.
     assert!(peak(false) > Some(1_000) && peak(true) == Some(8));
 }
+
+#[test]
+fn audio_that_cannot_be_decoded_fails_a_recording_but_noise_and_digits_do_not() {
+    for (payload, length, fails) in [(18, 20, true), (8, 160, false), (13, 11, false), (101, 4, false)] {
+        let mut it = processor(format(AudioCodec::Pcmu, 0, 20));
+        let file = FileRecording { name: "call.wav".to_owned(), offset: Duration::ZERO };
+        it.attach(Instant::ZERO, 7, Some(&Attachment::Recording(file)));
+        for n in 0..150 {
+            step(&mut it, CALLER, (n, u32::from(n) * 160), payload, &vec![1; length]);
+        }
+        assert_eq!(matches!(it.poll_event(), Some((_, Event::Undecodable(7)))), fails, "{payload}");
+    }
+}

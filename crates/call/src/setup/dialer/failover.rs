@@ -108,7 +108,7 @@ impl Dialer {
         let is_last = || self.target_index().and_then(|it| self.next_target(cx, it, status, true)).is_none();
         if demanded > self.session_expires
             || media.retry_in_clear(cx, status)
-            || (status == 488 && is_last() && media.retry_transcoded(cx))
+            || (status == 488 && is_last() && (media.retry_with_all_codecs(cx) || media.retry_transcoded(cx)))
         {
             self.session_expires = self.session_expires.max(demanded);
             self.challenge.iter_mut().for_each(|challenge| challenge.use_again());

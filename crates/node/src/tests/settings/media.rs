@@ -28,7 +28,7 @@ fn audio() -> Table {
             body.lines().find_map(|line| line.strip_prefix("c=IN IP4 ")).unwrap_or_default().to_owned()
         })
         .key("codecs", [("['PCMA']", "8 101"), ("['PCMU']", "0 101")], offered)
-        .key("dtmf", [("'rfc4733'", "8 0 18 101"), ("'inband'", "8 0 18")], offered)
+        .key("dtmf", [("'rfc4733'", "8 0 18 101"), ("'inband'", "8 0")], offered)
         .key("dtmf_relaxed", [("false", "relaxed: false"), ("true", "relaxed: true")], |it| {
             let offer = OFFER.replace(" 101\r\na=rtpmap:101 telephone-event/8000", "");
             let resources = resources(&format!("{IT}{it}{CARRIERS}"));
