@@ -1,5 +1,6 @@
 //! The live calls of the whole cluster, whichever group keeps their records.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -36,6 +37,26 @@ impl LiveCalls {
     pub fn get(&self, id: CallId) -> Option<LiveCall<'_>> {
         let whole = self.records.get(&id).map(|it| LiveCall::Full(it));
         whole.or_else(|| Some(LiveCall::Summary(self.summaries.get(&id)?)))
+    }
+
+    /// These calls, and all that their internal legs lead to. A call in a shard has no second internal leg, and ends a chain.
+    pub fn linked(&self, calls: impl IntoIterator<Item = CallId>) -> Vec<LiveCall<'_>> {
+        let mut pending: Vec<CallId> = calls.into_iter().collect();
+        let mut found = BTreeSet::new();
+        while let Some(id) = pending.pop() {
+            if found.insert(id)
+                && let Some(record) = self.records.get(&id)
+            {
+                pending.extend(record.linked_calls());
+            }
+        }
+        found.into_iter().filter_map(|id| self.get(id)).collect()
+    }
+
+    /// The tenants whose recordings are paused in a call, or in one that is linked to it.
+    pub fn paused_tenants(&self, call: CallId) -> Vec<Option<Name>> {
+        let records = self.linked([call]).into_iter().filter_map(|it| self.records.get(&it.id()));
+        records.filter(|it| it.is_paused()).flat_map(|it| it.recorded_for()).collect()
     }
 
     /// At most `limit` matching calls, ordered by id: the first ones after `after`, or else the last ones.

@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Json;
-use call::{Action, Control, Placing, Side};
+use call::{Action, CallId, CallRecord, Control, DoneOrder, Placing, Side};
 use cluster::LiveCall;
 use node::NodeHandle;
 use serde::de::DeserializeOwned;
@@ -19,6 +19,7 @@ use utoipa::ToSchema;
 
 use crate::access::Caller;
 use crate::live::find;
+use crate::pause;
 use crate::problem::Problem;
 use crate::reserved::{self, OwnAddresses};
 
@@ -176,22 +177,34 @@ pub(crate) async fn give(
     }
     let order =
         Control { id: order_id(node, caller, headers, &action), tenant: caller.tenant.clone(), action };
+    match order.action {
+        Action::Pause(is_paused) => pause::order(node, call, &order, is_paused).await?,
+        _ => decide(node, call.id(), &order).await?,
+    }
+    let action = order.action.word();
+    let what = if action == "transfer" { "transferred" } else { action };
+    caller.note(node, what, "call", id, call.tenant()).await;
+    Ok(Json(Ordered { id: id.to_string(), action: action.to_owned(), refusal: None }))
+}
+
+/// A call's decision about an order, if it has made one.
+pub(crate) fn decision<'a>(record: &'a CallRecord, order: &Control) -> Option<&'a DoneOrder> {
+    record.services.as_ref()?.orders.iter().find(|it| it.id == order.id)
+}
+
+/// Repeats an order to one call until its decision is committed.
+pub(crate) async fn decide(node: &NodeHandle, call: CallId, order: &Control) -> Result<(), Problem> {
     for turn in 0..TURNS {
-        let decided = node.cluster().read(|state| match state.live_call(call.id()) {
-            Some(LiveCall::Full(it)) => {
-                Ok(it.services.iter().flat_map(|it| &it.orders).find(|it| it.id == order.id).cloned())
-            }
+        let decided = node.cluster().read(|state| match state.live_call(call) {
+            Some(LiveCall::Full(record)) => Ok(decision(record, order).cloned()),
             Some(LiveCall::Summary(_)) => Ok(None),
             None => Err(Problem::conflict("the call has ended")),
         })?;
         if let Some(decided) = decided {
-            decided.refusal.map_or(Ok(()), |why| Err(Problem::conflict(why)))?;
-            let what = if decided.action == "transfer" { "transferred" } else { &decided.action };
-            caller.note(node, what, "call", id, call.tenant()).await;
-            return Ok(Json(Ordered { id: id.to_string(), action: decided.action, refusal: None }));
+            return decided.refusal.map_or(Ok(()), |why| Err(Problem::conflict(why)));
         }
         if turn % REPEAT == 0 {
-            node.control(call.id(), &order);
+            node.control(call, order);
         }
         tokio::time::sleep(TURN).await;
     }

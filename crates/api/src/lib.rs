@@ -31,6 +31,7 @@ mod numbers;
 mod openapi;
 mod overview;
 mod pages;
+mod pause;
 mod pbx;
 mod people;
 mod problem;

@@ -21,21 +21,29 @@ pub struct CapturedPacket<'a> {
 #[derive(Debug)]
 pub(crate) struct Capture {
     tap: Tap,
+    is_paused: bool,
     last: Option<SocketAddr>,
     bytes: Vec<u8>,
 }
 
 impl Capture {
     pub(crate) const fn new(tap: Tap) -> Capture {
-        Capture { tap, last: None, bytes: Vec::new() }
+        Capture { tap, is_paused: false, last: None, bytes: Vec::new() }
     }
 
     pub(crate) const fn set_tap(&mut self, tap: Tap) {
         self.tap = tap;
     }
 
-    /// Copies a packet that was received on `local`.
+    pub(crate) const fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+    }
+
+    /// Copies a packet that was received on `local`, unless the recordings are paused.
     pub(crate) fn take(&mut self, local: SocketAddr, packet: &[u8], payload: u8) {
+        if self.is_paused {
+            return;
+        }
         self.bytes.clear();
         self.bytes.extend_from_slice(packet);
         if self.tap.digits >> payload & 1 == 1 {

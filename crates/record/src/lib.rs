@@ -8,6 +8,7 @@
 mod application;
 mod callee;
 mod cdr;
+mod conversation;
 mod facts;
 mod gateway_attempt;
 mod id;

@@ -89,6 +89,12 @@ pub trait Bindings: Debug + Send + Sync {
         true
     }
 
+    /// The tenants whose recordings are paused in the call with this id, or in one that a transfer has linked to it. `None` is
+    /// the provider.
+    fn paused_tenants(&self, _call: u64) -> Vec<Option<Name>> {
+        Vec::new()
+    }
+
     /// Whether this node has room for one more call that decodes or encodes G.722 or Opus.
     fn has_codec_capacity(&self) -> bool {
         true

@@ -11,7 +11,7 @@ use machine::museum::planted;
 use sip::{Message, Method, Uri};
 use transaction::Times;
 use trunk::settings::{Nat, Refresh, Reinvite, SessionTimer, Settings};
-use trunk::{Caller, Hop, Party, Quirk, Resources, Target, Transport};
+use trunk::{Caller, Hop, Name, Party, Quirk, Resources, Target, Transport};
 
 use crate::base::credentials::Vouched;
 use crate::base::sides::Sides;
@@ -126,6 +126,12 @@ impl Identity {
     /// The party that placed the call.
     pub const fn caller(&self) -> &Party {
         &self.party
+    }
+
+    /// The tenant of the calling trunk, or else of the called one.
+    pub fn tenant(&self) -> Option<&Name> {
+        let trunk = self.party.trunk().or_else(|| self.callee.as_ref()?.trunk())?;
+        self.resources().trunks.get(trunk)?.tenant.as_ref()
     }
 
     /// The port ranges of the parties that the call was set up between.

@@ -9,7 +9,7 @@ use crate::base::order::{Action, Control};
 use crate::call::Call;
 use crate::dialogs::leg::Role;
 use crate::services::{self, Services, Serving};
-use crate::wire::placing;
+use crate::wire::{placing, route};
 
 impl Call {
     /// The services, if the call has any.
@@ -26,14 +26,62 @@ impl Call {
     /// Starts the recordings that the parties' settings ask for. The trunk of a flow counts as a party. The leg of a transfer is
     /// recorded in the call that was transferred.
     pub(super) fn start_recordings(&mut self) {
-        let owner =
-            self.application.as_ref().map(|it| Party::Trunk { name: it.owner().clone(), account: None });
-        let parties = Side::BOTH
-            .map(|side| self.cx.party_of(side).filter(|it| services::records(&self.cx, it)).cloned());
-        for party in parties.into_iter().chain([owner.filter(|it| services::records(&self.cx, it))]).flatten()
-        {
+        self.inherit_first_pause();
+        for party in self.recorded_parties() {
             self.begin_services().start(&party);
         }
+    }
+
+    fn recorded_parties(&self) -> Vec<Party> {
+        let owner =
+            self.application.as_ref().map(|it| Party::Trunk { name: it.owner().clone(), account: None });
+        let parties = Side::BOTH.into_iter().filter_map(|side| self.cx.party_of(side).cloned());
+        parties.chain(owner).filter(|party| services::records(&self.cx, party)).collect()
+    }
+
+    /// The call to a transfer's target follows the pause of the transferred call, until it gets an order itself.
+    ///
+    /// This runs after the commits that make the call visible to the API. So a pause is either seen here, or ordered by the API.
+    pub(super) fn inherit_first_pause(&mut self) {
+        if self.services.as_ref().is_none_or(|it| it.record().orders.is_empty())
+            && self.follows_pause(Side::Ingress)
+        {
+            let mut serving = self.begin_services();
+            serving.set_paused(true);
+            serving.prepare();
+        }
+    }
+
+    /// Two calls that an attended transfer joins are paused if either is.
+    pub(super) fn inherit_pause_of_new_leg(&mut self) {
+        if let Some(side) = self.transfers.as_ref().and_then(|it| it.swapped())
+            && self.follows_pause(side)
+        {
+            self.begin_services().set_paused(true);
+            // The relay gets the formats with the new leg, after its commit.
+            self.media.describe_audio();
+        }
+    }
+
+    /// Whether this call must pause, because the leg of a side leads to a call that is paused for the same tenant.
+    fn follows_pause(&self, side: Side) -> bool {
+        let record = self.services.as_ref().map(|it| it.record());
+        if !self.cx.is_internal(side) || !self.media.holds_ports() || record.is_some_and(|it| it.is_paused) {
+            return false;
+        }
+        let Some((linked, _)) =
+            self.dialogs.dialog(side).and_then(|it| route::call_of_tag(it.state().remote_tag.as_bytes()))
+        else {
+            return false;
+        };
+        let mut tenants: Vec<_> = record.iter().flat_map(|it| it.tenants()).map(Some).collect();
+        tenants.extend(
+            self.recorded_parties().iter().filter_map(|it| services::tenant_of(&self.cx, it)).map(Some),
+        );
+        if tenants.is_empty() {
+            tenants.push(self.cx.tenant().cloned());
+        }
+        self.cx.context().bindings.paused_tenants(linked.0).iter().any(|it| tenants.contains(it))
     }
 
     /// Decides an order of the API. One that comes in the moment of an answer is left to its repetition.

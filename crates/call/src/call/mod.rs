@@ -316,7 +316,8 @@ impl Call {
             Waiting::Refuse => self.refused(None),
             Waiting::Attempt(_) => self.attempt_granted(outcome),
             Waiting::Identified(target) => self.identified(target),
-            Waiting::Lazy | Waiting::Services => {}
+            Waiting::Lazy => {}
+            Waiting::Services => self.inherit_first_pause(),
             Waiting::Progress(progress) => {
                 if let Some(mut ringing) = self.ringing() {
                     ringing.progress_recorded(*progress);
@@ -391,9 +392,12 @@ impl Call {
     fn tend(&mut self) {
         self.connect_placed();
         self.run(|it| it.tend());
+        // A replacement is checked when it is committed, before its audio flows, and when it is proposed, for a successor.
+        self.inherit_pause_of_new_leg();
         while let Some(hangup) = self.transfers.is_some().then(|| self.transferring().tend()).flatten() {
             self.hang_up(hangup);
         }
+        self.inherit_pause_of_new_leg();
         while let Some(hangup) = self.serving().and_then(|mut it| it.tend()) {
             self.hang_up(hangup);
         }

@@ -96,6 +96,11 @@ impl Services {
         self.recorders.iter().filter_map(Recorder::poll_timeout).min().filter(|_| !is_committing(cx))
     }
 
+    /// The state that was last proposed, with any changes since.
+    pub const fn record(&self) -> &ServiceRecord {
+        &self.record
+    }
+
     /// Whether a recorder's dialog has not ended yet.
     pub fn is_busy(&self) -> bool {
         !self.recorders.is_empty()
@@ -133,6 +138,14 @@ fn is_committing(cx: &Scope) -> bool {
     cx.waiting().any(|waiting| matches!(waiting, Waiting::Services))
 }
 
+/// The tenant that owns a party's recordings.
+pub(crate) fn tenant_of(cx: &Scope, party: &Party) -> Option<Name> {
+    match party {
+        Party::Trunk { name, .. } => cx.resources().trunks.get(name)?.tenant.clone(),
+        Party::Gateway { name } => cx.resources().gateways.get(name)?.tenant.clone(),
+    }
+}
+
 /// Whether a party's settings ask for a recording.
 pub(crate) fn records(cx: &Scope, party: &Party) -> bool {
     settings(cx.resources(), party).is_some_and(|it| it.recording.is_on())
@@ -153,10 +166,7 @@ impl Serving<'_> {
         let resources = self.cx.context().resources.clone();
         let is_known = self.state.record.parties.iter().any(|(name, _)| name == party.name());
         let Some(settings) = settings(&resources, party).filter(|_| !is_known) else { return };
-        let tenant = match party {
-            Party::Trunk { name, .. } => resources.trunks.get(name).and_then(|it| it.tenant.clone()),
-            Party::Gateway { name } => resources.gateways.get(name).and_then(|it| it.tenant.clone()),
-        };
+        let tenant = tenant_of(self.cx, party);
         let Recording { siprec, siprec_mode, siprec_srtp, file, required } = &settings.recording;
         let is_required = *required && !self.cx.is_emergency();
         self.state.record.parties.push((party.name().clone(), tenant.clone()));
@@ -174,7 +184,7 @@ impl Serving<'_> {
     }
 
     /// Gives the relay what it needs for attachments.
-    fn prepare(&mut self) {
+    pub fn prepare(&mut self) {
         if self.media.describe_audio() {
             self.dialogs.relay_answered(self.cx, self.media);
         }
@@ -244,7 +254,11 @@ impl Serving<'_> {
         if record.is_paused {
             self.cx.relay(RelayChange::Pause(self.state.stream, true));
         }
-        if record.is_recording() || !record.listeners.is_empty() || record.playing.is_some() {
+        if record.is_paused
+            || record.is_recording()
+            || !record.listeners.is_empty()
+            || record.playing.is_some()
+        {
             self.prepare();
         }
         record.files.iter().for_each(|file| self.attach_file(file));

@@ -96,12 +96,18 @@ impl Serving<'_> {
         if self.state.record.parties.iter().any(is_foreign) {
             return Err("the other party's tenant controls the pauses of this call");
         }
+        self.set_paused(is_paused);
+        Ok(())
+    }
+
+    /// Pauses or resumes all copies of this call's audio.
+    pub fn set_paused(&mut self, is_paused: bool) {
         self.state.record.is_paused = is_paused;
+        self.state.is_changed = true;
         self.cx.relay(RelayChange::Pause(self.state.stream, is_paused));
         if is_paused {
             self.state.note("recording-paused".to_owned());
         }
-        Ok(())
     }
 
     fn takes_info(&self, side: Side) -> bool {

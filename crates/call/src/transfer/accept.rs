@@ -91,6 +91,11 @@ impl Transferring<'_> {
         let view = invite.view();
         let side = self.replaced_side(&view, voucher)?;
         self.check_replaceable(side, None)?;
+        let transferred =
+            view.from_tag().ok().flatten().and_then(route::call_of_tag).filter(|_| flow.is_internal());
+        if let Some((other, _)) = transferred {
+            self.check_pause(side, other)?;
+        }
         let theirs = Bytes::copy_from_slice(&described(invite));
         let own_flow = self.cx.flow_here(flow).filter(|_| !theirs.is_empty());
         let own_flow =
@@ -109,8 +114,6 @@ impl Transferring<'_> {
             Dialog::from_invite(&view, std::str::from_utf8(&tag).unwrap_or_default(), 1, true, settings);
         let mut dialog = dialog.map_err(|reject| reject::session(&reject))?;
         dialog.responded(self.cx.now(), Method::Invite, 200, true);
-        let transferred =
-            view.from_tag().ok().flatten().and_then(route::call_of_tag).filter(|_| flow.is_internal());
         let link = transferred.map(|(call, _)| Link { call, depth: voucher.depth });
         let leg = Leg::new(side, dialog, own_flow);
         self.state.legs_added = number;

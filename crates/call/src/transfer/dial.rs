@@ -107,7 +107,9 @@ impl Transferring<'_> {
         if self.cx.transfers_before() >= DEPTH_MAX {
             return Err(Answer::new(403, format!("transfer: at most {DEPTH_MAX} in a row")));
         }
-        if replaced.is_none() {
+        if let Some(other) = replaced {
+            self.check_pause(side, other)?;
+        } else {
             let payer = party.trunk().and_then(|name| context.resources.trunks.get(name));
             let caller = payer.map(|it| context.resources.default_caller_id(it)).unwrap_or_default();
             let routing = trunk::Routing::new(self.cx.seed(), &*context.bindings, self.cx.wall());

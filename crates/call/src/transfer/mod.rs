@@ -75,6 +75,11 @@ impl Transfers {
         own.chain(reports).chain(former).min().filter(|_| !is_committing(cx))
     }
 
+    /// The side whose replacement is being committed.
+    pub const fn swapped(&self) -> Option<Side> {
+        self.swapped
+    }
+
     /// Whether a request still waits for its response, so that a call which has ended must stay.
     pub fn is_busy(&self) -> bool {
         self.dialer.is_some() || !self.notifiers.is_empty() || self.former.iter().any(|it| !it.is_closed())

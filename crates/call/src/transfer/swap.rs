@@ -1,7 +1,7 @@
 //! The replacement of a leg, and the re-INVITEs that fit the two sessions to each other afterwards.
 
 use dialog::Role;
-use record::{AddedLeg, Change, Flow, Link, Replacement, Side};
+use record::{AddedLeg, CallId, Change, Flow, Link, Replacement, Side};
 use sip::Method;
 use trunk::Party;
 
@@ -59,6 +59,20 @@ impl Transferring<'_> {
             return Err(reject::media("transfer: the other party's media can't be moved"));
         }
         Ok(party.clone())
+    }
+
+    /// Whether the leg of a side may be joined to another call. This call would inherit that call's pause, but a third one behind
+    /// the remaining leg would go on recording.
+    pub(super) fn check_pause(&self, side: Side, other: CallId) -> Result<(), Answer> {
+        if !self.cx.is_internal(side.other()) {
+            return Ok(());
+        }
+        let [own, others] =
+            [self.cx.id(), other].map(|call| self.cx.context().bindings.paused_tenants(call.0));
+        if others.iter().any(|tenant| !own.contains(tenant)) {
+            return Err(Answer::new(403, "transfer: pause or resume the recordings of both calls first"));
+        }
+        Ok(())
     }
 
     /// Runs `describe` as if a new leg had the side already, on a session that has no history.

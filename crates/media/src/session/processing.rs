@@ -107,8 +107,11 @@ impl RelaySession {
         self.router.processor_mut(PROCESSOR).into_iter().for_each(|it| it.attachments().clear(now));
     }
 
-    /// Keeps all audio from recorders, files and listeners, or ends that.
+    /// Keeps all audio from recorders, files, listeners and the trace, or ends that.
     pub fn set_paused(&mut self, now: Instant, is_paused: bool) {
+        if let Some(capture) = self.router.capture_mut() {
+            capture.set_paused(is_paused);
+        }
         self.processor(now).into_iter().for_each(|it| it.attachments().set_paused(is_paused));
         self.relink(now);
     }

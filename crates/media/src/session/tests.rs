@@ -646,3 +646,17 @@ fn late_packets_of_the_old_stream_do_not_keep_a_peer_from_moving() {
     assert_eq!(stream.0.remote(Egress).map(|it| it.rtp), Some(addr("203.0.113.9:61004")));
     assert!(!passes(&mut stream, 11_000, "203.0.113.9:63000", 11), "it has moved, once");
 }
+
+#[test]
+fn nothing_is_captured_during_a_pause() {
+    for is_paused in [true, false] {
+        let (entry, mut peer) = secured(1);
+        let mut stream = RelaySession::new(at(0), ID, entry).with_capture();
+        stream.set_paused(at(0), true);
+        stream.set_paused(at(0), is_paused);
+        let mut sealed = seal(&mut peer);
+        let length = sealed.len();
+        stream.received(at(1), Ingress, Component::Rtp, addr("10.0.0.7:4000"), &mut sealed, length);
+        assert_eq!(stream.poll_captured().is_none(), is_paused);
+    }
+}

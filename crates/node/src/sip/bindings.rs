@@ -117,6 +117,10 @@ impl Bindings for Located {
         self.ports.has_waiting_room(trunk, &resources)
     }
 
+    fn paused_tenants(&self, call: u64) -> Vec<Option<Name>> {
+        self.cluster.read(cluster::State::live).paused_tenants(call::CallId(call))
+    }
+
     fn has_codec_capacity(&self) -> bool {
         self.relay.has_codec_capacity()
     }

@@ -4,6 +4,7 @@ mod attended;
 mod blind;
 mod parties;
 mod passed_on;
+mod paused;
 mod refused;
 mod takeover;
 

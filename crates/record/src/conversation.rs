@@ -1,0 +1,50 @@
+//! The links between the calls of one conversation, and the tenants for which each call is recorded.
+
+use std::collections::BTreeSet;
+
+use trunk::Name;
+
+use crate::id::CallId;
+use crate::{CallRecord, LegState, Phase, ServiceRecord};
+
+impl CallRecord {
+    /// The calls at the far ends of its internal legs, once it is answered.
+    pub fn linked_calls(&self) -> impl Iterator<Item = CallId> {
+        let legs = match &self.phase {
+            Phase::Answered { confirm, .. } => Some([&confirm.ingress, &confirm.egress]),
+            Phase::Ringing { .. } => None,
+        };
+        legs.into_iter().flatten().filter_map(linked_call)
+    }
+
+    /// Whether its recordings are paused.
+    pub fn is_paused(&self) -> bool {
+        self.services.as_ref().is_some_and(|it| it.is_paused)
+    }
+
+    /// The tenants for which its audio is copied, or else the owner of the call. `None` is the provider.
+    pub fn recorded_for(&self) -> BTreeSet<Option<Name>> {
+        let mut tenants: BTreeSet<_> = self.services.iter().flat_map(|it| it.tenants()).map(Some).collect();
+        if tenants.is_empty() {
+            tenants.insert(self.admit.plan.tenant.clone());
+        }
+        tenants
+    }
+}
+
+impl ServiceRecord {
+    /// The tenants that have a recorder, a file or a listener, with repetitions.
+    pub fn tenants(&self) -> impl Iterator<Item = Name> {
+        let of_parties = self.parties.iter().filter_map(|(_, tenant)| tenant.clone());
+        let of_files = self.files.iter().filter_map(|file| Name::new(file.name.split('/').nth(1)?).ok());
+        of_parties.chain(of_files).chain(self.listeners.iter().filter_map(|it| it.tenant.clone()))
+    }
+}
+
+/// Each tag of the cluster begins with the id of its call.
+fn linked_call(leg: &LegState) -> Option<CallId> {
+    if !leg.flow.is_internal() {
+        return None;
+    }
+    CallId::from_hex(leg.dialog.remote_tag.as_bytes().get(..16)?)
+}
