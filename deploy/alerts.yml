@@ -85,6 +85,18 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: the machine's clock was set by seconds"
+      - alert: BanyanClocksDiffer
+        expr: banyan_clocks_differ == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the nodes' clocks differ; see banyan node status"
+      - alert: BanyanRetentionFails
+        expr: banyan_recording_retention_failures > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: old recordings can't be deleted; the log names the first"
       - alert: BanyanIsSilent
         expr: banyan_lease == 0
         for: 30s

@@ -77,7 +77,7 @@ pub(crate) struct Status {
     /// Whether a majority of the voters answers
     pub(crate) quorum: bool,
     pub(crate) message: String,
-    /// The recommended `cluster.detect`, if the setting is too short for the round trip that this node measures
+    /// The recommended `cluster.detect`, if the setting is too short for the round trip that this node measures; or that the nodes' clocks differ
     pub(crate) warning: Option<String>,
     leader: Option<u64>,
     term: Option<u64>,
@@ -194,7 +194,7 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         node: Some(own.0),
         quorum: has_quorum,
         message,
-        warning: detect_warning(node),
+        warning: detect_warning(node).or_else(|| clock_warning(node)),
         leader,
         term: Some(status.term),
         voters: Some(voters),
@@ -216,6 +216,11 @@ fn detect_warning(node: &NodeHandle) -> Option<String> {
     Some(format!(
         "a round trip between nodes takes {round_trip} ms, too long for cluster.detect: set detect = \"{needed}ms\" on every node"
     ))
+}
+
+fn clock_warning(node: &NodeHandle) -> Option<String> {
+    let (behind, ahead, seconds) = node.clocks().disagreement()?;
+    Some(format!("the clock of node {ahead} is {seconds} s ahead of node {behind}: check their time servers"))
 }
 
 fn shards(state: &cluster::State) -> Vec<ShardRow> {

@@ -7,6 +7,8 @@ use std::io::{self, BufWriter, Read as _, Seek as _, Write};
 use codec::StereoOpus;
 use ogg::{PacketWriteEndInfo, PacketWriter};
 
+use crate::names::span_of;
+use crate::retention::Deletion;
 use crate::store::Store;
 
 pub(crate) const FRAME_BYTES: usize = 4;
@@ -26,9 +28,8 @@ impl Part {
     /// Those of a recording, in order.
     pub fn all(store: &dyn Store, recording: &str) -> io::Result<Vec<Part>> {
         let read = |name: String| {
-            let (offset, frames) = name.rsplit('/').next()?.split_once('-')?;
-            Some(Part { offset: offset.parse().ok()?, frames: frames.parse().ok()?, name })
-                .filter(|it| it.offset.max(it.frames) < FRAMES_MAX)
+            let (offset, frames) = span_of(&name)?;
+            (offset.max(frames) < FRAMES_MAX).then_some(Part { offset, frames, name })
         };
         let mut parts: Vec<Part> = store.list(&folder_of(recording))?.into_iter().filter_map(read).collect();
         parts.sort_by_key(|it| it.offset);
@@ -60,7 +61,8 @@ pub(crate) fn assemble(store: &dyn Store, name: &str, scratch: &std::path::Path)
         file.rewind()?;
         store.put(name, &mut file, length)?;
     }
-    store.list(&folder_of(name))?.iter().try_for_each(|part| store.delete(part))
+    Deletion::new(store).delete_parts(&folder_of(name));
+    Ok(())
 }
 
 fn join(store: &dyn Store, parts: &[Part], out: &mut dyn Write) -> io::Result<()> {

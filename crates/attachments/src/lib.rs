@@ -3,7 +3,9 @@
 //! The relay hands over audio without waiting; every queue here is bounded. Absent by design: SIP, RTP, and the state of calls.
 
 mod assembly;
+mod names;
 mod recordings;
+mod retention;
 mod store;
 mod stream;
 mod upload;

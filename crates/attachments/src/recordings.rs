@@ -5,12 +5,15 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use machine::WallTime;
 
 use crate::assembly::{PARTS, assemble};
+use crate::names::{call_of, recording_in};
+use crate::retention::Deletion;
 use crate::store::Store;
 
 /// The storage, and the recordings that this node has to assemble.
@@ -19,6 +22,7 @@ pub struct Recordings {
     /// The directory for a file that is being assembled.
     scratch: PathBuf,
     keep_days: u32,
+    retention_failures: AtomicU64,
     /// Each with the time from which it may be assembled.
     due: Mutex<BTreeMap<String, Instant>>,
 }
@@ -26,7 +30,13 @@ pub struct Recordings {
 impl Recordings {
     /// `keep_days` of 0 keeps them for ever.
     pub fn new(store: Box<dyn Store>, scratch: PathBuf, keep_days: u32) -> Arc<Recordings> {
-        Arc::new(Recordings { store, scratch, keep_days, due: Mutex::default() })
+        Arc::new(Recordings {
+            store,
+            scratch,
+            keep_days,
+            retention_failures: AtomicU64::new(0),
+            due: Mutex::default(),
+        })
     }
 
     pub(crate) fn store(&self) -> &dyn Store {
@@ -48,7 +58,8 @@ impl Recordings {
 
     /// Assembles what is due. `has_ended` tells whether the call with an id is known to be over.
     pub fn tend(&self, has_ended: &dyn Fn(&str) -> bool) {
-        let is_due = |name: &String, at: &mut Instant| *at <= Instant::now() && has_ended(call_of(name));
+        let is_due =
+            |name: &String, at: &mut Instant| *at <= Instant::now() && call_of(name).is_some_and(has_ended);
         let due: Vec<_> =
             self.due.lock().unwrap_or_else(PoisonError::into_inner).extract_if(.., is_due).collect();
         for (name, _) in due {
@@ -58,14 +69,15 @@ impl Recordings {
         }
     }
 
-    /// Finds the parts that another node has left, and deletes the days that are too old.
+    /// Finds the parts that another node has left.
     ///
     /// # Errors
     /// The storage fails.
-    pub fn sweep(&self, now: WallTime, has_ended: &dyn Fn(&str) -> bool) -> io::Result<()> {
+    pub fn find_leftovers(&self, has_ended: &dyn Fn(&str) -> bool) -> io::Result<()> {
         for folder in self.store.list(PARTS)? {
-            let name = folder.trim_start_matches(PARTS).trim_end_matches('/').replace('~', "/");
-            if has_ended(call_of(&name)) && !name.contains("..") {
+            if let Some(name) = recording_in(&folder)
+                && call_of(&name).is_some_and(has_ended)
+            {
                 // Its own node, if that lives, may still have parts to store.
                 self.due
                     .lock()
@@ -74,19 +86,20 @@ impl Recordings {
                     .or_insert(Instant::now() + GRACE);
             }
         }
-        let oldest = WallTime(now.0 - i64::from(self.keep_days) * 86_400_000).to_rfc3339();
-        let is_day = |it: &str| {
-            it.len() == 11
-                && it.starts_with("20")
-                && it.bytes().all(|it| it.is_ascii_digit() || b"-/".contains(&it))
-        };
-        let days = if self.keep_days == 0 { Vec::new() } else { self.store.list("")? };
-        for day in days.iter().filter(|it| is_day(it) && it.get(..10) < oldest.get(..10)) {
-            for tenant in self.store.list(day)?.iter().filter(|it| it.ends_with('/')) {
-                self.store.list(tenant)?.iter().try_for_each(|name| self.store.delete(name))?;
-            }
-        }
         Ok(())
+    }
+
+    /// Deletes the recordings that are older than `keep_days` at `now`.
+    pub fn expire(&self, now: WallTime, has_ended: &dyn Fn(&str) -> bool) {
+        if self.keep_days > 0 {
+            let failures = Deletion::new(self.store()).expire(now, self.keep_days, has_ended);
+            self.retention_failures.store(failures, Ordering::Relaxed);
+        }
+    }
+
+    /// The number of objects and folders that the last [`Recordings::expire`] could not delete or list.
+    pub fn retention_failures(&self) -> u64 {
+        self.retention_failures.load(Ordering::Relaxed)
     }
 }
 
@@ -94,10 +107,6 @@ impl std::fmt::Debug for Recordings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Recordings")
     }
-}
-
-fn call_of(name: &str) -> &str {
-    name.rsplit(['/', '.']).nth(1).unwrap_or_default()
 }
 
 const GRACE: Duration = Duration::from_secs(60);

@@ -8,6 +8,8 @@ use std::time::Duration;
 use rusty_s3::actions::ListObjectsV2;
 use rusty_s3::{Credentials, S3Action as _, UrlStyle};
 
+use crate::names::TEMPORARY;
+
 /// A storage that all nodes share. Its methods block.
 pub trait Store: Send + Sync {
     /// Stores an object of `length` bytes, whole or not at all.
@@ -28,7 +30,9 @@ impl Store for Directory {
         let path = self.0.join(name);
         let folder = path.parent().unwrap_or(&self.0);
         fs::create_dir_all(folder)?;
-        let mut file = tempfile::NamedTempFile::new_in(folder)?;
+        // Retention recognises this name if the node dies before the rename.
+        let prefix = format!("{}.", name.rsplit('/').next().unwrap_or_default());
+        let mut file = tempfile::Builder::new().prefix(&prefix).suffix(TEMPORARY).tempfile_in(folder)?;
         io::copy(body, &mut file)?;
         // Nodes may run as different users of one group.
         file.as_file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o640))?;

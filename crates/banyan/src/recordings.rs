@@ -29,31 +29,53 @@ pub fn configure(file: &NodeFile, config: &mut NodeConfig) -> Result<()> {
     Ok(())
 }
 
-/// Starts the thread that assembles recordings and deletes old ones. Without a lease the node may not know of a live call, so it waits.
+/// Starts the threads that assemble recordings and delete old ones. They are two, so that slow deletions delay no new file.
 pub fn tend(node: &NodeHandle) {
-    let (Some(recordings), node) = (node.config().recordings.clone(), node.clone()) else { return };
-    let work = move || {
+    spawn("recordings", node, assemble);
+    spawn("retention", node, expire);
+}
+
+fn spawn(name: &str, node: &NodeHandle, work: fn(&NodeHandle, &Recordings)) {
+    let Some(recordings) = node.config().recordings.clone() else { return };
+    let node = node.clone();
+    let run = move || {
         node::world::step_behind_calls();
-        let has_ended = |id: &str| {
-            let id = call::CallId::from_hex(id.as_bytes()).filter(|_| node.cluster().may_send());
-            id.is_some_and(|id| node.cluster().read(|state| state.live_call(id).is_none()))
-        };
-        for turn in 0_u64.. {
-            std::thread::sleep(TURN);
-            if turn % TURNS_PER_SWEEP == 0
-                && let Err(error) = recordings.sweep(node.wall(), &has_ended)
-            {
-                tracing::warn!(%error, "the storage of recordings can't be read; see [recording] in the node file");
-            }
-            recordings.tend(&has_ended);
-        }
+        work(&node, &recordings);
     };
-    if let Err(error) = std::thread::Builder::new().name("recordings".into()).spawn(work) {
-        tracing::error!(%error, "no thread to assemble recordings");
+    if let Err(error) = std::thread::Builder::new().name(name.into()).spawn(run) {
+        tracing::error!(name, %error, "a thread for recordings can't be started");
     }
+}
+
+fn assemble(node: &NodeHandle, recordings: &Recordings) {
+    for turn in (0..TURNS_PER_SWEEP).cycle() {
+        std::thread::sleep(TURN);
+        if turn == 0
+            && let Err(error) = recordings.find_leftovers(&|id| has_ended(node, id))
+        {
+            tracing::warn!(%error, "the storage of recordings can't be read; see [recording] in the node file");
+        }
+        recordings.tend(&|id| has_ended(node, id));
+    }
+}
+
+fn expire(node: &NodeHandle, recordings: &Recordings) {
+    loop {
+        std::thread::sleep(TURN);
+        if let Some(now) = node.clocks().earliest() {
+            recordings.expire(now, &|id| has_ended(node, id));
+            std::thread::sleep(TURN * (TURNS_PER_SWEEP - 1));
+        }
+    }
+}
+
+/// Without a lease the node may not know of a live call.
+fn has_ended(node: &NodeHandle, id: &str) -> bool {
+    let Some(id) = call::CallId::from_hex(id.as_bytes()) else { return false };
+    node.cluster().may_send() && node.cluster().read(|state| state.live_call(id).is_none())
 }
 
 const PATIENCE: Duration = Duration::from_secs(5);
 const TURN: Duration = Duration::from_millis(500);
 /// A minute.
-const TURNS_PER_SWEEP: u64 = 120;
+const TURNS_PER_SWEEP: u32 = 120;

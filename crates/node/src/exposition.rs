@@ -33,8 +33,26 @@ impl Parts {
         self.site.archive().into_iter().for_each(|archive| archive.write(&mut out));
         self.write_transport(&mut out);
         self.write_cluster(&mut out);
+        self.write_retention(&mut out);
         self.reporter.hooks.write_metrics(&mut out);
         out
+    }
+
+    fn write_retention(&self, out: &mut String) {
+        let differ = self.reporter.clocks().disagreement().is_some();
+        gauge(
+            out,
+            "clocks_differ",
+            "whether the clocks of two nodes differ by more than a minute",
+            u64::from(differ),
+        );
+        let failures = self.site.config.recordings.as_ref().map_or(0, |it| it.retention_failures());
+        gauge(
+            out,
+            "recording_retention_failures",
+            "old recordings and folders that the last pass could not delete or list",
+            failures,
+        );
     }
 
     fn write_transport(&self, out: &mut String) {

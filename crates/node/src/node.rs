@@ -203,6 +203,11 @@ impl NodeHandle {
         self.parts.site.wall()
     }
 
+    /// The wall clocks of all nodes.
+    pub fn clocks(&self) -> crate::Clocks {
+        self.parts.reporter.clocks()
+    }
+
     /// The gateways whose passwords are encrypted under another key than this cluster's.
     pub fn unreadable_gateways(&self, resources: &trunk::Resources) -> Vec<trunk::Name> {
         let seal = &self.parts.seal;

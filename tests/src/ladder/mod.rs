@@ -183,6 +183,11 @@ impl Ladder {
         (1..=3).find(|node| *node != self.holder() && Some(*node) != leader).expect("one of three")
     }
 
+    /// Sets a node's wall clock forward or back.
+    pub fn shift_clock(&self, node: u64, by_ms: i64) {
+        self.with(|stage| stage.members.clock(node).expect("there is such a node").jump(by_ms));
+    }
+
     /// Cuts the links between a node and the others.
     pub fn isolate(&self, node: u64) {
         self.with(|stage| stage.world.links.isolate(&[node]));

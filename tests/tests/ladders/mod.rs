@@ -3,6 +3,7 @@
 mod bindings;
 mod caller_name;
 mod carrier_registration;
+mod clocks;
 mod dialling;
 mod dns;
 mod hunting;

@@ -256,8 +256,8 @@ fn t30_a_queue_serves_in_order_and_overflows_although_its_trunk_is_full() {
 #[test]
 fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention() {
     let (mut node, storage) = (Node::new(), tempfile::tempdir().expect("a directory"));
-    let [old, kept] =
-        ["2020-01-01", "2099-01-01"].map(|day| storage.path().join(day).join("_provider/1.wav"));
+    let [old, kept] = ["2020-01-01", "2099-01-01"]
+        .map(|day| storage.path().join(day).join("_provider/0000000000000001.wav"));
     for file in [&old, &kept] {
         fs::create_dir_all(file.parent().expect("a folder"))
             .and_then(|()| fs::write(file, "RIFF"))

@@ -8,6 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use cluster::{BillingWatch, Retention};
+use machine::WallTime;
 
 use crate::NodeHandle;
 
@@ -24,6 +25,7 @@ pub struct Keeper {
 pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
     let (cluster, (stop, stopped)) = (node.cluster().clone(), channel());
     let (supplies, clock) = (node.parts.site.metrics.supplies.clone(), node.parts.site.world.clock.clone());
+    let reporter = node.parts.reporter.clone();
     let work = move || {
         crate::world::step_behind_calls();
         supplies.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
@@ -34,7 +36,8 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
             let rested = |began| clock.now() + (clock.now().since(began) * REST).min(6 * PAUSE);
             let began = clock.now();
             if began >= tend_at {
-                let is_busy = cluster.tend_cdrs(retention);
+                let age = age_by_own_clock(retention, reporter.clocks().earliest(), clock.wall());
+                let is_busy = cluster.tend_cdrs(Retention { age, ..retention });
                 supplies.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
                 tend_at = if is_busy { rested(began) } else { began + PAUSE };
             }
@@ -47,6 +50,12 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
     };
     let thread = thread::Builder::new().name("banyan-records".to_owned()).spawn(work)?;
     Ok(Keeper { stop: Some(stop), thread: Some(thread) })
+}
+
+/// The age at which a file is old by every node's clock. `None` while those are not known.
+fn age_by_own_clock(retention: Retention, earliest: Option<WallTime>, own: WallTime) -> Option<Duration> {
+    let ahead_ms = u64::try_from(own.0.saturating_sub(earliest?.0)).unwrap_or(0);
+    Some(retention.age? + Duration::from_millis(ahead_ms))
 }
 
 impl Drop for Keeper {
@@ -65,3 +74,16 @@ const PAUSE: Duration = Duration::from_secs(10);
 const STEP: Duration = Duration::from_secs(1);
 /// The ratio of pause to work.
 const REST: u32 = 10;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_that_is_ahead_removes_no_file_early() {
+        let retention = Retention { age: Some(Duration::from_secs(90)), bytes: None };
+        let age = |earliest| age_by_own_clock(retention, earliest, WallTime(365_000));
+        assert_eq!(age(Some(WallTime(0))), Some(Duration::from_secs(455)));
+        assert_eq!(age(None), None);
+    }
+}

@@ -1,6 +1,7 @@
 //! Status reports and trace queries between the nodes of a cluster.
 
 mod addresses;
+pub(crate) mod clocks;
 pub(crate) mod hooks;
 pub(crate) mod report;
 pub(crate) mod traces;

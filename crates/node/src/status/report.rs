@@ -12,7 +12,7 @@ use call::{Control, Input};
 use cluster::Mark;
 use cluster::detector::Liveness;
 use cluster::log::{SYNC_BOUNDS_US, SyncSample};
-use machine::Instant;
+use machine::{Instant, WallTime};
 
 use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
@@ -20,6 +20,7 @@ use crate::lock;
 use crate::site::Site;
 use crate::site::networks::Published;
 use crate::status::addresses::{self, ADDRESSES};
+use crate::status::clocks::Clocks;
 use crate::status::hooks::{HOOKS, Hooks};
 use crate::status::traces::{SOUND, TRACE, TRACED, Traces};
 use crate::takeover::home_keeper::HomeKeeper;
@@ -47,6 +48,8 @@ pub struct Report {
     pub lights: Vec<(NodeId, Liveness)>,
     /// The digests of its state at some log indexes.
     pub marks: Vec<Mark>,
+    /// Its wall clock. Releases up to 0.3 do not report it.
+    pub wall: Option<WallTime>,
 }
 
 /// The newest reports, and how long ago each came.
@@ -138,6 +141,7 @@ impl Reporter {
             waiting: status.backlog.commands as u64,
             lights: self.site.cluster.cluster().standing().lights,
             marks: self.site.cluster.cluster().marks(),
+            wall: Some(self.site.wall()),
         }
     }
 
@@ -178,6 +182,11 @@ impl Reporter {
         let now = self.site.now();
         let reports = lock(&self.reports);
         reports.heard.iter().map(|(node, (report, at))| (*node, (report.clone(), now.since(*at)))).collect()
+    }
+
+    /// The wall clocks in those reports.
+    pub(crate) fn clocks(&self) -> Clocks {
+        Clocks::read(&self.site, &self.reports())
     }
 
     /// Ends a call, wherever it is; false if no node carries it.
@@ -324,7 +333,9 @@ fn write(report: &Report) -> Vec<u8> {
         report.waiting,
     ];
     let marks = report.marks.iter().take(MARKS_MAX).flat_map(|mark| [mark.index, mark.digest]);
-    let numbers: Vec<u64> = numbers.into_iter().chain(marks).collect();
+    let marks = marks.chain(std::iter::repeat(0)).take(2 * MARKS_MAX);
+    let wall = report.wall.map(|wall| wall.0.cast_unsigned());
+    let numbers: Vec<u64> = numbers.into_iter().chain(marks).chain(wall).collect();
     let mut out = vec![REPORT, numbers.len() as u8];
     numbers.iter().for_each(|number| out.extend(number.to_be_bytes()));
     let lights = &report.lights[..report.lights.len().min(usize::from(u8::MAX))];
@@ -357,7 +368,8 @@ fn read(bytes: &[u8]) -> Option<Report> {
     let (commit_p50_us, commit_p99_us, waiting) = (number(), number(), number());
     // An index is never 0, so a shorter report from an older release yields no marks.
     let marks = std::iter::repeat_with(|| Mark { index: number(), digest: number() });
-    let marks = marks.take(MARKS_MAX).take_while(|mark| mark.index > 0).collect();
+    let marks = marks.take(MARKS_MAX).filter(|mark| mark.index > 0).collect();
+    let wall = numbers.next().map(|wall| WallTime(wall.cast_signed()));
     Some(Report {
         up_s,
         ready,
@@ -367,6 +379,7 @@ fn read(bytes: &[u8]) -> Option<Report> {
         commit_p99_us,
         waiting,
         marks,
+        wall,
         lights: lights.chunks_exact(9).filter_map(light).collect(),
         version: String::from_utf8(version.to_vec()).ok()?,
     })
@@ -388,6 +401,7 @@ mod tests {
             waiting: 3,
             lights: vec![(NodeId(1), Liveness::Alive), (NodeId(3), Liveness::Dead)],
             marks: (1..=5).map(|step| Mark { index: step * 16, digest: u64::MAX - step }).collect(),
+            wall: Some(WallTime(1_767_225_600_000)),
         }
     }
 
@@ -401,10 +415,17 @@ mod tests {
     }
 
     #[test]
+    fn the_clock_is_optional_and_follows_any_number_of_marks() {
+        for report in [Report { wall: None, ..report() }, Report { marks: Vec::new(), ..report() }] {
+            assert_eq!(read(&write(&report)[1..]), Some(report));
+        }
+    }
+
+    #[test]
     fn a_newer_release_may_say_more() {
         let mut bytes = write(&report());
         bytes[1] += 1;
-        let after_numbers = 2 + 17 * 8;
+        let after_numbers = 2 + 18 * 8;
         bytes.splice(after_numbers..after_numbers, [9; 8]);
         assert_eq!(read(&bytes[1..]), Some(report()));
     }

@@ -1,0 +1,47 @@
+//! Recognises the names that Banyan writes. The storage may hold other data, which is never touched.
+
+use machine::WallTime;
+use trunk::Name;
+
+use crate::assembly::PARTS;
+
+/// The end of the name of a file that is being written: `NAME.RANDOM.banyan-tmp`.
+pub(crate) const TEMPORARY: &str = ".banyan-tmp";
+
+/// The start of the day in a name that begins with `YYYY-MM-DD/`.
+pub(crate) fn day_of(name: &str) -> Option<WallTime> {
+    let (text, _) = name.split_once('/')?;
+    let mut numbers = text.split('-').map(|number| number.parse().ok());
+    let day = WallTime::midnight(numbers.next()??, numbers.next()??, numbers.next()??)?;
+    (day.to_rfc3339().get(..10) == Some(text)).then_some(day)
+}
+
+/// The call's id, if the name is `DATE/TENANT/CALL.wav` or `.opus`.
+pub(crate) fn call_of(name: &str) -> Option<&str> {
+    day_of(name)?;
+    let (_, rest) = name.split_once('/')?;
+    let (tenant, file) = rest.split_once('/')?;
+    let call = file.strip_suffix(".wav").or_else(|| file.strip_suffix(".opus"))?;
+    let is_id = call.len() == 16 && call.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    (is_id && (tenant == "_provider" || Name::new(tenant).is_ok())).then_some(call)
+}
+
+/// The recording whose parts are in a folder.
+pub(crate) fn recording_in(folder: &str) -> Option<String> {
+    let name = folder.strip_prefix(PARTS)?.strip_suffix('/')?.replace('~', "/");
+    call_of(&name).is_some().then_some(name)
+}
+
+/// The offset and the number of frames, if the name ends like that of a part.
+pub(crate) fn span_of(name: &str) -> Option<(u64, u64)> {
+    let (offset, frames) = name.rsplit('/').next()?.split_once('-')?;
+    if offset.len() != 12 {
+        return None;
+    }
+    Some((offset.parse().ok()?, frames.parse().ok()?))
+}
+
+/// The name that a temporary file would have got; any other name unchanged.
+pub(crate) fn final_name(name: &str) -> &str {
+    name.strip_suffix(TEMPORARY).and_then(|rest| rest.rsplit_once('.')).map_or(name, |(name, _)| name)
+}

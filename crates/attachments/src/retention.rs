@@ -1,0 +1,160 @@
+//! Deletes old recordings and their leftover parts, and continues after any failure.
+
+use std::io;
+
+use machine::WallTime;
+
+use crate::assembly::PARTS;
+use crate::names::{call_of, day_of, final_name, recording_in, span_of};
+use crate::store::Store;
+
+/// One pass of deletions.
+pub(crate) struct Deletion<'a> {
+    store: &'a dyn Store,
+    /// The number of folders that could not be listed, and of objects that could not be deleted.
+    failures: u64,
+}
+
+impl<'a> Deletion<'a> {
+    pub const fn new(store: &'a dyn Store) -> Deletion<'a> {
+        Deletion { store, failures: 0 }
+    }
+
+    /// Deletes the recordings of the days that ended at least `keep_days` ago. Returns the number of failures.
+    pub fn expire(mut self, now: WallTime, keep_days: u32, has_ended: &dyn Fn(&str) -> bool) -> u64 {
+        let age_ms = (i64::from(keep_days) + 1) * DAY_MS;
+        let is_old = |name: &str| day_of(name).is_some_and(|day| day.0 + age_ms <= now.0);
+        for day in self.list("").iter().filter(|day| is_old(day)) {
+            for tenant in self.list(day).iter().filter(|name| name.ends_with('/')) {
+                self.delete_in(tenant, |name| call_of(name).is_some());
+            }
+        }
+        for folder in self.list(PARTS) {
+            if recording_in(&folder)
+                .is_some_and(|name| is_old(&name) && call_of(&name).is_some_and(has_ended))
+            {
+                self.delete_parts(&folder);
+            }
+        }
+        self.failures
+    }
+
+    /// Deletes the parts in the folder of one recording.
+    pub fn delete_parts(&mut self, folder: &str) {
+        self.delete_in(folder, |name| span_of(name).is_some());
+    }
+
+    fn delete_in(&mut self, folder: &str, is_ours: impl Fn(&str) -> bool) {
+        for name in self.list(folder) {
+            if is_ours(final_name(&name))
+                && let Err(error) = self.store.delete(&name)
+            {
+                self.fail(&name, &error);
+            }
+        }
+    }
+
+    fn list(&mut self, folder: &str) -> Vec<String> {
+        match self.store.list(folder) {
+            Ok(names) => names,
+            Err(error) => {
+                self.fail(folder, &error);
+                Vec::new()
+            }
+        }
+    }
+
+    /// Only the first failure of a pass is logged.
+    fn fail(&mut self, name: &str, error: &io::Error) {
+        if self.failures == 0 {
+            tracing::warn!(name, %error, "recordings can't be deleted; check the storage's permissions and locks");
+        }
+        self.failures += 1;
+    }
+}
+
+const DAY_MS: i64 = 86_400_000;
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use super::*;
+    use crate::{Directory, Recordings};
+
+    /// A directory in which the tenant `locked` allows no deletion, and `closed` no listing.
+    struct Restricted(Directory);
+
+    impl Store for Restricted {
+        fn put(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
+            self.0.put(name, body, length)
+        }
+
+        fn get(&self, name: &str) -> io::Result<Option<(Box<dyn Read + Send>, u64)>> {
+            self.0.get(name)
+        }
+
+        fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+            if folder.contains("closed") {
+                return Err(io::ErrorKind::PermissionDenied.into());
+            }
+            let mut names = self.0.list(folder)?;
+            names.sort();
+            Ok(names)
+        }
+
+        fn delete(&self, name: &str) -> io::Result<()> {
+            if name.contains("locked") {
+                return Err(io::ErrorKind::PermissionDenied.into());
+            }
+            self.0.delete(name)
+        }
+    }
+
+    /// Applies a retention of 30 days on 1 March 2020, while the call `…ff` is up.
+    fn check(deleted: &[&str], kept: &[&str], failures: u64) {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Restricted(Directory(directory.path().to_owned()));
+        for name in deleted.iter().chain(kept) {
+            store.put(name, &mut &b"data"[..], 4).unwrap();
+        }
+        let recordings = Recordings::new(Box::new(store), directory.path().to_owned(), 30);
+        recordings.expire(WallTime::midnight(2020, 3, 1).unwrap(), &|call| !call.ends_with("ff"));
+        let left: Vec<_> =
+            deleted.iter().chain(kept).copied().filter(|it| directory.path().join(it).exists()).collect();
+        assert_eq!(left, kept);
+        assert_eq!(recordings.retention_failures(), failures);
+    }
+
+    #[test]
+    fn only_old_names_of_our_own_form_are_deleted() {
+        let deleted = [
+            "2020-01-30/shop/00000000000000a1.wav",
+            "2020-01-01/_provider/00000000000000a2.opus",
+            "2020-01-01/shop/00000000000000a3.wav.x7Yz12.banyan-tmp",
+            "parts/2020-01-01~shop~00000000000000a4.wav/000000000000-3200",
+        ];
+        let kept = [
+            "2020-01-31/shop/00000000000000a1.wav",
+            "2020-01-01/backups/billing.sql.gz",
+            "2020-01-01/shop/greeting.wav",
+            "2020-01-01/shop/00000000000000a1.wav.txt",
+            "2020-01-01/shop/evidence/00000000000000a1.wav",
+            "2020-01-01/legal hold/00000000000000a1.wav",
+            "2019123100/shop/00000000000000a1.wav",
+            "2019-13-01/shop/00000000000000a1.wav",
+            "2019-1-1/shop/00000000000000a1.wav",
+            "parts/00000000000000a4.wav/000000000000-3200",
+            "parts/2020-01-01~shop~00000000000000a4.wav/2020-01",
+            "parts/2020-01-01~shop~00000000000000ff.wav/000000000000-3200",
+        ];
+        check(&deleted, &kept, 0);
+    }
+
+    #[test]
+    fn failures_are_counted_and_do_not_stop_the_rest() {
+        let deleted = ["2020-01-01/shop/00000000000000a3.wav", "2020-01-02/shop/00000000000000a4.wav"];
+        let kept = ["2020-01-01/closed/00000000000000a1.wav", "2020-01-01/locked/00000000000000a2.wav"];
+        check(&deleted, &kept, 2);
+    }
+}
