@@ -429,6 +429,9 @@ fn unsupported<'m, 'a>(
     message: &'m Message<'a>,
     extensions: Extensions,
 ) -> impl Iterator<Item = &'a [u8]> + 'm {
+    // The registrar always supports Path (RFC 3327 §5.3).
+    let is_register = message.method() == Some(Method::Register);
+    let extensions = if is_register { extensions.and(Extensions::PATH) } else { extensions };
     message.values(Name::Require).filter(move |tag| !tag.is_empty() && !extensions.contains(tag))
 }
 

@@ -94,3 +94,14 @@ fn a_call_follows_its_own_device_behind_nat_and_no_other() {
     other.is_not_called();
     moved.receives("BYE");
 }
+
+/// RFC 3327 §5.2.
+#[test]
+fn an_edge_proxy_may_require_path() {
+    let ladder = cluster(3);
+    let [edge, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
+    let register = edge.account("shop-1", "canary").register(600).with("Contact: <sip:a@10.0.0.2>");
+    register.with("Path: <sip:192.0.2.1;lr>").with("Require: path").send().receives(200).last().has("Path:");
+    edge.answers(carrier.calls(NUMBER)).first().has("Route: <sip:192.0.2.1;lr>");
+    carrier.invite(NUMBER).with("Require: path").send().receives(420);
+}
