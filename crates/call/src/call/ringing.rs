@@ -21,9 +21,6 @@ use crate::setup::early::with_tag;
 use crate::wire::reject;
 use crate::wire::reject::Answer;
 
-/// The time, in units of T1, that a callee has to confirm a CANCEL before the caller gets 487 anyway.
-const CANCEL_PATIENCE: u32 = 8;
-
 impl Call {
     fn is_cancelled(&self) -> bool {
         self.invitation.as_ref().is_some_and(|it| it.is_cancelled())
@@ -280,11 +277,12 @@ impl Call {
     }
 
     /// Sends 487 to a caller that cancelled: at once if the callee has not responded, else when the callee confirms the
-    /// CANCEL or times out.
+    /// CANCEL, and after half of T1 at most (RFC 3261 §9.2). That round trip keeps the call in its record, so that a successor
+    /// can end an answer that has crossed the CANCEL.
     pub(super) fn conclude_cancelled(&mut self) {
         match self.dialer.as_ref().is_some_and(|it| it.has_response()) {
             _ if !self.cx.is_trying() => {}
-            true => self.cx.set_timer(CallTimer::Cancelled, self.cx.times().t1 * CANCEL_PATIENCE),
+            true => self.cx.set_timer(CallTimer::Cancelled, self.cx.times().t1 / 2),
             false => self.conclude_as_cancelled(),
         }
     }

@@ -110,6 +110,21 @@ fn a_cancel_reaches_the_callee_at_once_and_its_200_waits_for_the_commit() {
     assert_eq!((w.cdrs.len(), w.cdrs[0].sip_status, w.cdrs[0].hangup_by), (1, 487, HangupBy::Caller));
 }
 
+#[test]
+fn a_caller_that_cancels_does_not_wait_for_a_silent_callee() {
+    let mut w = World::new();
+    let invite = ringing(&mut w);
+    w.receive(CALLER, &crate::ladder::invite("", "").replace("INVITE", "CANCEL"));
+    w.commit_all();
+    w.after(Duration::from_millis(250));
+    w.commit_all();
+    assert_eq!((w.take("SIP/2.0 487").len(), w.cdrs.len()), (1, 1));
+    w.after(Duration::from_millis(300));
+    assert_eq!(w.take("CANCEL").len(), 2, "it is still retransmitted");
+    w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+    assert_eq!(["ACK", "BYE"].map(|start| w.take(start).len()), [1, 1]);
+}
+
 /// The end may be lost with its node: a successor that knew of neither would ring on for a caller that has its 200.
 #[test]
 fn a_cancel_that_crosses_a_refusal_is_answered_when_the_end_is_committed() {
