@@ -100,6 +100,8 @@ pub enum DigitsAs {
         heard: u8,
         /// The payload type with which the peer receives events.
         said: u8,
+        /// The clock rate of their timestamps and durations.
+        clock_rate: u32,
     },
     /// As tones in the audio.
     Tones {

@@ -67,8 +67,8 @@ pub struct Rewrite<'a> {
     pub directions: &'a [Direction],
     /// Whether fax by T.38 is limited to 9,600 bit/s and to redundancy (T.38 §D.2.3).
     pub slow_fax: bool,
-    /// The payload type for telephone-event (RFC 4733) to add to audio streams that have none.
-    pub events: Option<u8>,
+    /// The payload type and clock rate for telephone-event (RFC 4733) to add to audio streams that have none.
+    pub events: Option<(u8, u32)>,
 }
 
 /// Why a description cannot be written.
@@ -143,7 +143,7 @@ struct Stream<'s, 'a> {
     /// The rate of a fax that is limited.
     fax_rate: u32,
     /// The payload type of digits, where its author has none.
-    events: Option<u8>,
+    events: Option<(u8, u32)>,
 }
 
 impl<'s, 'a> Stream<'s, 'a> {
@@ -234,10 +234,12 @@ impl Writer<'_, '_, '_> {
         if says_more && !self.out.ends_with(b"\n") {
             self.out.extend_from_slice(b"\r\n");
         }
-        if let Some(payload) = events {
+        if let Some((payload, clock_rate)) = events {
             self.out.extend_from_slice(b"a=rtpmap:");
             self.number(u64::from(payload));
-            self.out.extend_from_slice(b" telephone-event/8000\r\na=fmtp:");
+            self.out.extend_from_slice(b" telephone-event/");
+            self.number(u64::from(clock_rate));
+            self.out.extend_from_slice(b"\r\na=fmtp:");
             self.number(u64::from(payload));
             self.out.extend_from_slice(b" 0-15\r\n");
         }
@@ -324,7 +326,7 @@ impl Writer<'_, '_, '_> {
                 self.out.extend_from_slice(media.formats);
             }
         }
-        if let Some(payload) = events {
+        if let Some((payload, _)) = events {
             self.out.push(b' ');
             self.number(u64::from(payload));
         }
@@ -624,7 +626,7 @@ mod tests {
             "8 0 101\r\na=ptime:20\r\n\
                     a=rtpmap:101 telephone-event/8000\r\na=fmtp:101 0-15\r\n",
         );
-        assert_eq!((events(Some(101)), events(None)), (expected, body.to_owned()));
+        assert_eq!((events(Some((101, 8_000))), events(None)), (expected, body.to_owned()));
     }
 
     #[test]

@@ -131,7 +131,7 @@ impl Relay {
         };
         let digits = Digits {
             ingress: DigitsAs::Tones { law: Law::A, relaxed: false },
-            egress: DigitsAs::Events { heard: 101, said: 101 },
+            egress: DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 },
         };
         let entry = RelayEntry {
             kind: RelayKind::Rtp { clock_rate: 8_000 },

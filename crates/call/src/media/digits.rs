@@ -4,7 +4,7 @@
 
 use std::mem::discriminant;
 
-use env::{Digits, DigitsAs, Law};
+use env::{Digits, DigitsAs, EventFormat, Law};
 use record::Side;
 use sdp::{Codec, Media, MediaKind, Session};
 use sip::{Message, Method};
@@ -14,6 +14,7 @@ use trunk::settings::{Dtmf, Settings};
 use crate::base::identity::Identity;
 use crate::media::playback::law_of;
 use crate::media::security::Said;
+use crate::media::transcoding::events_for;
 
 /// Whether digits may go to a party as events.
 pub(crate) fn takes_events(settings: Option<&Settings>) -> bool {
@@ -31,8 +32,8 @@ pub(crate) enum Events {
     AsTheyAre,
     /// Remove it.
     Unsaid,
-    /// Add it with this payload type, although the original SDP has none.
-    Under(u8),
+    /// Add it in this format, although the original SDP has none.
+    Under(EventFormat),
 }
 
 impl Events {
@@ -43,7 +44,7 @@ impl Events {
         to: Side,
         theirs: &Session<'_>,
         said: Said<'_>,
-        told: impl Fn() -> Option<u8>,
+        told: impl Fn(u32) -> Option<EventFormat>,
     ) -> Events {
         let (own, far) = (identity.settings(to), identity.settings(to.other()));
         let known = theirs.audio().and_then(Media::events);
@@ -61,25 +62,35 @@ impl Events {
             (_, Some(_)) => Events::Unsaid,
             (_, None) if !wanted || !has_both() => Events::AsTheyAre,
             (Said::Offer, None) => {
-                let mut speech = theirs.media().iter().filter(|media| is_speech(media));
-                let is_spoken = speech.any(|media| media.codecs().any(is_convertible));
-                let payload = if is_spoken { free(theirs, told()) } else { None };
-                payload.map_or(Events::AsTheyAre, Events::Under)
+                let speech = theirs.media().iter().filter(|media| is_speech(media));
+                let codecs = speech.flat_map(Media::codecs).filter(Codec::is_primary);
+                // RFC 4733 §2.1: events have the clock rate of the audio. Of several rates, every peer takes 8 kHz.
+                let added = codecs
+                    .filter(|it| is_convertible(*it))
+                    .min_by_key(|it| it.clock_rate != 8_000)
+                    .and_then(|Codec { clock_rate, .. }| {
+                        let known = told(clock_rate).filter(|it| it.clock_rate == clock_rate);
+                        let usual = (clock_rate != 8_000).then_some(WIDEBAND_PAYLOAD);
+                        let payload = free(theirs, known.map(|it| it.payload).or(usual))?;
+                        Some(EventFormat { payload, clock_rate })
+                    });
+                added.map_or(Events::AsTheyAre, Events::Under)
             }
             (Said::Answer(offer), None) => {
                 let in_use = theirs.audio().and_then(Media::codec).filter(|codec| is_convertible(*codec));
-                let offered = || Session::parse(offer).ok()?.audio()?.events();
-                let payload = in_use.filter(|_| has_events(offer)).and_then(|_| offered());
-                let is_free = |payload: &u8| free(theirs, Some(*payload)) == Some(*payload);
-                payload.filter(is_free).map_or(Events::AsTheyAre, Events::Under)
+                let offered =
+                    |codec: Codec<'_>| events_for(Session::parse(offer).ok()?.audio()?, codec.clock_rate);
+                let added = in_use.filter(|_| has_events(offer)).and_then(offered);
+                let is_free = |it: &EventFormat| free(theirs, Some(it.payload)) == Some(it.payload);
+                added.filter(is_free).map_or(Events::AsTheyAre, Events::Under)
             }
         }
     }
 
-    /// The payload type that is added.
-    pub fn added(self) -> Option<u8> {
+    /// The payload type and clock rate that are added.
+    pub fn added(self) -> Option<(u8, u32)> {
         match self {
-            Events::Under(payload) => Some(payload),
+            Events::Under(it) => Some((it.payload, it.clock_rate)),
             Events::AsTheyAre | Events::Unsaid => None,
         }
     }
@@ -129,13 +140,13 @@ pub(crate) fn has_digits(media: &Media<'_>) -> bool {
 pub(crate) fn conversion(
     identity: &Identity,
     (caller, callee): (Option<&Media<'_>>, Option<&Media<'_>>),
-    told: impl Fn(Side) -> Option<Option<u8>>,
+    told: impl Fn(Side, u32) -> Option<Option<EventFormat>>,
 ) -> Option<Digits> {
     let (caller, callee) = (caller.filter(|it| is_speech(it))?, callee.filter(|it| is_speech(it))?);
     let way = |side: Side, media: &Media<'_>| {
         let settings = identity.settings(side);
         match media.events().filter(|_| takes_events(settings)) {
-            Some(said) => Way::Events { heard: said, said },
+            Some(said) => Way::Events { heard: said, said, clock_rate: 8_000 },
             None if takes_info(settings) => Way::Info,
             None => Way::Tones,
         }
@@ -143,12 +154,19 @@ pub(crate) fn conversion(
     // The modes usually match, and then our own SDP need not be parsed.
     let differ = |ways: &(Way, Way)| discriminant(&ways.0) != discriminant(&ways.1);
     let ways = Some((way(Side::Ingress, caller), way(Side::Egress, callee))).filter(differ)?;
-    let as_told = |side: Side, way: Way| match (way, told(side)) {
-        (Way::Events { said, .. }, Some(Some(heard))) => Way::Events { heard, said },
-        (Way::Events { .. }, Some(None)) => Way::Tones,
-        (way, _) => way,
+    let in_use = callee.codecs().find(|it| it.is_primary() && caller.codecs().any(|known| known.is(it.name)));
+    let audio_rate = in_use.map_or(8_000, |it| it.clock_rate);
+    let as_told = |side: Side, media: &Media<'_>, way: Way| {
+        let (Way::Events { .. }, Some(own)) = (way, events_for(media, audio_rate)) else { return way };
+        match told(side, own.clock_rate).unwrap_or(Some(own)) {
+            Some(EventFormat { payload: heard, clock_rate }) => {
+                Way::Events { heard, said: events_for(media, clock_rate).unwrap_or(own).payload, clock_rate }
+            }
+            None => Way::Tones,
+        }
     };
-    let ways = Some((as_told(Side::Ingress, ways.0), as_told(Side::Egress, ways.1))).filter(differ)?;
+    let ways = Some((as_told(Side::Ingress, caller, ways.0), as_told(Side::Egress, callee, ways.1)))
+        .filter(differ)?;
     // The codec in use is one that both have.
     let law = callee
         .codecs()
@@ -156,7 +174,7 @@ pub(crate) fn conversion(
         .find(|law: &Law| caller.codecs().any(|codec| law_of(codec.name) == Some(*law)));
     let digits = |side: Side, way: Way| {
         Some(match way {
-            Way::Events { heard, said } => DigitsAs::Events { heard, said },
+            Way::Events { heard, said, clock_rate } => DigitsAs::Events { heard, said, clock_rate },
             Way::Info => DigitsAs::Info,
             Way::Tones => {
                 let relaxed = identity.settings(side).is_some_and(|settings| settings.media.dtmf_relaxed);
@@ -183,6 +201,7 @@ enum Way {
     Events {
         heard: u8,
         said: u8,
+        clock_rate: u32,
     },
     Tones,
     Info,
@@ -223,6 +242,8 @@ pub(crate) fn written(digit: char, ms: u16) -> String {
 /// The Content-Type of that body.
 pub(crate) const RELAYED: &[u8] = b"application/dtmf-relay";
 
+/// The customary payload type of events at another rate than 8 kHz.
+const WIDEBAND_PAYLOAD: u8 = 110;
 /// The duration of a digit whose INFO gives none.
 const PRESSED_MS: u16 = 160;
 /// Bounds of a digit's duration: the shortest detectable tone (ITU-T Q.24), and longer than any deliberate press.

@@ -474,7 +474,9 @@ impl Media {
             None => SmallVec::new(), // Direct media: keys go from end to end.
         };
         let events = match self.ports {
-            Some(_) => Events::of(identity, to, session, said, || self.events_told(to).flatten()),
+            Some(_) => Events::of(identity, to, session, said, |clock_rate| {
+                self.events_told(to, clock_rate).flatten()
+            }),
             None => Events::AsTheyAre,
         };
         let is_same = |ours: &Bytes| {
@@ -531,9 +533,9 @@ impl Media {
         }
     }
 
-    /// The telephone-event payload type, if any, in the SDP last sent to a side's peer. Outer `None`: no SDP was sent.
-    fn events_told(&self, side: Side) -> Option<Option<u8>> {
-        Some(Session::parse(self.last_sent(side)?).ok()?.audio()?.events())
+    /// The telephone-event for a clock rate, if any, in the SDP last sent to a side's peer. Outer `None`: no SDP was sent.
+    fn events_told(&self, side: Side, clock_rate: u32) -> Option<Option<env::EventFormat>> {
+        Some(transcoding::events_for(Session::parse(self.last_sent(side)?).ok()?.audio()?, clock_rate))
     }
 
     /// The SDP last sent to a side's peer, before or after the answer.

@@ -71,8 +71,9 @@ impl Media {
             let streams = (media(&near, index), media(&far, index));
             let audio = self.audio(cx, index, Sides { ingress: streams.0, egress: streams.1 });
             let is_transcoded = audio.as_ref().is_some_and(|it| it.is_transcoded);
-            let digits =
-                (!is_transcoded).then(|| conversion(cx, streams, |side| self.events_told(side))).flatten();
+            let digits = (!is_transcoded)
+                .then(|| conversion(cx, streams, |side, rate| self.events_told(side, rate)))
+                .flatten();
             (converts, transcodes) = (converts || digits.is_some(), transcodes || is_transcoded);
             let mut entry = RelayEntry {
                 kind,

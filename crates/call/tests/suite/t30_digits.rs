@@ -8,7 +8,7 @@ use trunk::settings::{Dtmf, MediaMode};
 use crate::ladder::*;
 
 const EVENTS: &str = "a=rtpmap:101 telephone-event/8000\r\n";
-const AS_EVENTS: DigitsAs = DigitsAs::Events { heard: 101, said: 101 };
+const AS_EVENTS: DigitsAs = DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 };
 const AS_TONES: DigitsAs = DigitsAs::Tones { law: Law::A, relaxed: false };
 
 /// An SDP without telephone-event.
@@ -137,7 +137,7 @@ fn events_take_a_number_that_is_free_and_each_side_keeps_its_own() {
     let (w, asked, _) = up(&offer, &answer, [Dtmf::Rfc4733; 2]);
     assert!(asked.body().contains("a=rtpmap:96 telephone-event/8000\r\n"), "{}", asked.text);
     // The callee sends with the payload type in our SDP, and receives with that in its own (RFC 3264 §5.1).
-    let egress = DigitsAs::Events { heard: 96, said: 97 };
+    let egress = DigitsAs::Events { heard: 96, said: 97, clock_rate: 8_000 };
     assert_eq!(converted(&w), Some(Digits { ingress: AS_TONES, egress }));
     // An audio capture of the call masks both payload types.
     assert_eq!(w.entry.as_ref().map(|entry| entry.tap.digits), Some(1 << 96 | 1 << 97));
@@ -216,4 +216,20 @@ fn a_digit_for_a_side_that_takes_info_is_sent_so_one_after_the_other() {
     w.expect_silence();
     w.input(Input::Typed(Egress, '2', 120));
     w.expect(CALLER, "INFO");
+}
+
+/// RFC 3264 §6.1, RFC 4733 §2.1.
+#[test]
+fn added_events_have_the_clock_rate_of_the_audio() {
+    let opus = "107\r\na=rtpmap:107 opus/48000/2\r\n";
+    let wide = "a=rtpmap:110 telephone-event/48000\r\n";
+    let offer = OFFER.replace("8 0 101\r\n", &format!("101 110 {opus}")) + wide;
+    let answer = ANSWER.replace("AVP 8\r\n", &format!("AVP {opus}"));
+    let (w, _, ok) = up(&offer, &answer, [Dtmf::Rfc4733, Dtmf::Info]);
+    assert!(ok.body().contains(wide) && !ok.body().contains("event/8000"), "{}", ok.text);
+    let ingress = DigitsAs::Events { heard: 110, said: 110, clock_rate: 48_000 };
+    assert_eq!(converted(&w), Some(Digits { ingress, egress: DigitsAs::Info }));
+
+    let (_, asked, _) = up(&plain(OFFER).replace("8 0\r\n", opus), &answer, [Dtmf::Info, Dtmf::Rfc4733]);
+    assert!(asked.body().contains(wide), "{}", asked.text);
 }

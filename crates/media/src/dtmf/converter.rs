@@ -26,7 +26,7 @@ const PAUSE: u32 = 320;
 /// The number of times that the end of an event is sent (RFC 4733 §2.5.1.4).
 const ENDS: u8 = 3;
 /// An event without a packet for 100 ms has ended.
-const LOST: i32 = 800;
+const LOST: u32 = 800;
 /// A timestamp more than a second behind the generated audio means that the stream's clock jumped.
 const PAST_MAX: i32 = 8_000;
 /// A late packet is this far behind at most; one further back begins anew (RFC 3550 A.1).
@@ -50,7 +50,7 @@ pub(crate) fn event_code(key: char) -> u8 {
 #[derive(Clone, Copy, Debug)]
 struct Press {
     key: char,
-    /// Its duration in samples, so far.
+    /// Its duration in samples at 8 kHz, so far.
     lasted: u32,
     is_over: bool,
     /// Its start as an RTP timestamp; `None` if it was received by SIP INFO.
@@ -234,7 +234,9 @@ impl Converter {
         let (key, is_over, duration) = (key(code)?, flags & 0x80 != 0, u16::from_be_bytes([d0, d1]));
         let known = self.event.filter(|known| known.timestamp == header.timestamp);
         let before = known.map_or(0, |known| known.duration);
-        let (grown, duration) = (duration.saturating_sub(before), duration.max(before));
+        let duration = duration.max(before);
+        let samples = |ticks: u16| u32::from(ticks) * 8_000 / clock_rate(self.from);
+        let grown = samples(duration) - samples(before);
         let goes_on = self.event.is_some_and(|last| {
             // A key that is held for eight seconds is sent as several events (§2.5.1.3).
             !last.is_over && last.timestamp.wrapping_add(last.duration.into()) == header.timestamp
@@ -244,7 +246,7 @@ impl Converter {
             Some(IncomingEvent { timestamp: header.timestamp, duration, is_over: is_over || had_ended });
         match self.held() {
             Some(press) if press.key == key && (known.is_some() || goes_on) => {
-                press.lasted += u32::from(grown);
+                press.lasted += grown;
                 press.is_over = is_over;
             }
             _ if known.is_some() => {}
@@ -252,12 +254,12 @@ impl Converter {
                 if let Some(press) = held {
                     press.is_over = true; // Its end was lost.
                 }
-                let (lasted, began) = (u32::from(grown), Some(header.timestamp));
+                let (lasted, began) = (grown, Some(header.timestamp));
                 self.push(Press { key, lasted, is_over, began });
             }
         }
-        let now = header.timestamp.wrapping_add(duration.into());
-        match u32::from(grown).min(PACKET_MAX) {
+        let now = header.timestamp.wrapping_add(u32::from(duration) * 8_000 / clock_rate(self.from));
+        match grown.min(PACKET_MAX) {
             0 => is_over.then_some(Slot { at: now, length: PACKET }),
             length => Some(Slot { at: now.wrapping_sub(length), length }),
         }
@@ -270,7 +272,7 @@ impl Converter {
             let event = self.event.filter(|event| !event.is_over);
             let is_lost = |event: IncomingEvent| {
                 let end = event.timestamp.wrapping_add(event.duration.into());
-                header.timestamp.wrapping_sub(end).cast_signed() > LOST
+                header.timestamp.wrapping_sub(end).cast_signed() > ticks(LOST, self.from).cast_signed()
             };
             if event.is_some_and(is_lost)
                 && let Some(press) = self.held()
@@ -334,7 +336,7 @@ impl Converter {
             self.presses.pop_front();
         }
         let code = event_code(press.key);
-        let [d0, d1] = u16::try_from(outgoing.duration).unwrap_or(u16::MAX).to_be_bytes();
+        let [d0, d1] = u16::try_from(ticks(outgoing.duration, self.to)).unwrap_or(u16::MAX).to_be_bytes();
         let event = [code, u8::from(is_over) << 7 | VOLUME, d0, d1];
         let header = RtpHeader { payload, timestamp: outgoing.timestamp, ..header };
         replace(header, is_first, event.into_iter(), buffer)
@@ -384,6 +386,19 @@ impl Converter {
         }
         0
     }
+}
+
+/// The clock rate of a method's durations. A peer's SDP may give any number.
+fn clock_rate(method: DigitsAs) -> u32 {
+    match method {
+        DigitsAs::Events { clock_rate, .. } => clock_rate.clamp(8_000, 192_000),
+        DigitsAs::Tones { .. } | DigitsAs::Info => 8_000,
+    }
+}
+
+/// Converts samples at 8 kHz to the clock of a method.
+fn ticks(samples: u32, method: DigitsAs) -> u32 {
+    u32::try_from(u64::from(samples) * u64::from(clock_rate(method)) / 8_000).unwrap_or(u32::MAX)
 }
 
 /// -10 dBm0 (RFC 4733 §2.3.4).

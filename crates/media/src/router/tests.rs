@@ -86,8 +86,10 @@ fn plain_links_and_the_last_link_copy_nothing() {
 #[test]
 fn a_transform_changes_the_packet_of_its_own_link_only() {
     let mut router = router([false; 3]);
-    let methods =
-        (DigitsAs::Events { heard: 101, said: 101 }, DigitsAs::Tones { law: Law::A, relaxed: false });
+    let methods = (
+        DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 },
+        DigitsAs::Tones { law: Law::A, relaxed: false },
+    );
     router.link_mut(SOURCE, EndpointId::new(1)).expect("linked").convert_dtmf(Some(methods));
     let event = [0x80, 101, 0, 1, 0, 0, 0, 160, 0, 0, 0, 7, 5, 10, 0, 160];
     let sent = forward(&mut router, &event);

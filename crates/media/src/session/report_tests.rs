@@ -36,7 +36,7 @@ fn rtcp(session: &mut RelaySession, side: RelaySide, words: &[u32]) -> Vec<u32> 
 /// RFC 3550 §7.2. Of five packets, the three of an event become INFO: 12 octets.
 #[test]
 fn reports_match_the_stream_without_the_packets_of_converted_digits() {
-    let ingress = DigitsAs::Events { heard: 101, said: 101 };
+    let ingress = DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 };
     let mut session = session(|entry| entry.digits = Some(Digits { ingress, egress: DigitsAs::Info }));
     rtp(&mut session, 1, 8, 0, &[0xD5; 160]);
     for sequence in 2..=4 {

@@ -111,7 +111,7 @@ fn a_stream_whose_sides_agree_on_digits_has_no_detector() {
     assert!(!stream.converts());
     assert_eq!(stream.packet(Ingress, Component::Rtp, "192.0.2.1:4000", &event), to("203.0.113.9:5000"));
 
-    let ingress = DigitsAs::Events { heard: 101, said: 101 };
+    let ingress = DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 };
     let digits = Some(Digits { ingress, egress: DigitsAs::Tones { law: Law::A, relaxed: false } });
     stream.0.update(at(0), RelayEntry { digits, ..agreed.clone() });
     let mut buffer = [&event[..], &[0; crate::REPLACED_MAX]].concat();
@@ -528,7 +528,7 @@ fn captured_packets_are_decrypted_and_their_dtmf_is_masked() {
 fn converted_digits_are_secured() {
     use env::{DigitsAs, Law};
     let (mut entry, _) = secured(1);
-    let egress = DigitsAs::Events { heard: 101, said: 101 };
+    let egress = DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 };
     entry.digits = Some(Digits { ingress: DigitsAs::Tones { law: Law::A, relaxed: false }, egress });
     let mut stream = RelaySession::new(at(0), ID, entry);
     let event = [&[0x80, 101][..], &RTP[2..], &[5, 10, 0, 160]].concat();

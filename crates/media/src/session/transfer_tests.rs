@@ -161,8 +161,10 @@ fn digits_are_reported_from_the_side_that_is_played_to_and_rtcp_continues() {
 #[test]
 fn converted_digits_are_not_delayed_past_a_playback() {
     let (mut entry, mut caller, mut callee) = call(false);
-    entry.digits =
-        Some(Digits { ingress: DigitsAs::Events { heard: 101, said: 101 }, egress: DigitsAs::Info });
+    entry.digits = Some(Digits {
+        ingress: DigitsAs::Events { heard: 101, said: 101, clock_rate: 8_000 },
+        egress: DigitsAs::Info,
+    });
     let session = &mut RelaySession::new(at(0), ID, entry);
     session.press(Instant::ZERO, Egress, '1', 100);
     session.speak(at(0), ringing(1, Ingress));

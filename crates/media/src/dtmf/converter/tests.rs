@@ -6,7 +6,7 @@ use super::*;
 use crate::read_rtp;
 
 const TONES: DigitsAs = DigitsAs::Tones { law: Law::A, relaxed: false };
-const EVENTS: DigitsAs = DigitsAs::Events { heard: 101, said: 96 };
+const EVENTS: DigitsAs = DigitsAs::Events { heard: 101, said: 96, clock_rate: 8_000 };
 const SSRC: u32 = 0x0708_090A;
 const ALL: &str = "0123456789*#ABCD";
 
@@ -132,7 +132,7 @@ fn all_keys_go_through_tones_events_and_tones_again() {
 }
 
 /// The same events, to be read again.
-const BACK: DigitsAs = DigitsAs::Events { heard: 96, said: 101 };
+const BACK: DigitsAs = DigitsAs::Events { heard: 96, said: 101, clock_rate: 8_000 };
 
 #[test]
 fn a_tone_is_muted_as_soon_as_it_may_be_one() {
@@ -248,4 +248,19 @@ fn a_late_packet_takes_no_number_of_another() {
     assert_eq!(number(&flash), None, "a flash is no digit");
     assert_eq!((number(&audio(5)), number(&audio(4))), (Some([0, 4]), Some([0, 3])));
     assert_eq!(number(&audio(2)), None);
+}
+
+#[test]
+fn durations_are_in_the_clock_rate_of_the_events() {
+    let wide = DigitsAs::Events { heard: 96, said: 96, clock_rate: 48_000 };
+    let mut sender = Converter::new(DigitsAs::Info, wide);
+    sender.press('5', 120);
+    let audio = (0..12).map(|n| packet(107, n, u32::from(n) * 960, &[0; 40]));
+    let sent: Vec<_> = audio.filter_map(|it| convert(&mut sender, &it)).collect();
+    assert_eq!(events(&sent), [('5', 120 * 48, 3)]);
+    let mut receiver = Converter::new(wide, DigitsAs::Info);
+    for packet in &sent {
+        convert(&mut receiver, packet);
+    }
+    assert_eq!(receiver.poll_info(), Some(('5', 120)));
 }
