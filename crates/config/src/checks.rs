@@ -169,6 +169,7 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
             _ => {}
         }
     }
+    crate::fallout::check(loaded, &trunks, problems);
     ties(loaded, problems);
     shadowed(loaded, problems);
     free_of_charge(loaded, problems);

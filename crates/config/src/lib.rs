@@ -17,6 +17,7 @@ mod conflicts;
 mod consistent;
 mod declared;
 mod emergency;
+mod fallout;
 mod field;
 mod form;
 mod header_rules;

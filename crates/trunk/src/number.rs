@@ -122,7 +122,7 @@ pub fn international(text: &str) -> Option<Cow<'_, str>> {
 }
 
 /// Whether a called user means something inside a PBX only: a name, or fewer digits than a public number has.
-pub(crate) fn is_extension(called: &str) -> bool {
+pub fn is_extension(called: &str) -> bool {
     let is_dialled = called.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'*' | b'#'));
     let is_short = called.bytes().filter(u8::is_ascii_digit).count() < DIGITS_MIN;
     !called.starts_with('+') && (!is_dialled || is_short)
