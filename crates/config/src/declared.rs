@@ -43,7 +43,10 @@ walker!(where T: Field; T, Needed, |v, key, value, _| v.needed(key, value));
 walker!(where T: Field; T, AtGatewayTop, |v, key, value, _| if OF_GATEWAY { v.alias(key, value) } else { v.field(key, value) });
 walker!(where T: Field, Copy, Into<i64>; T, Within, |v, key, value, Within(least, most)| v.number(key, value, least..=most));
 walker!(String, Text, |v, key, value, Text(kind)| v.checked(key, value, rule(kind)));
-walker!(Option<String>, Text, |v, key, value, Text(kind)| v.text(key, value, rule(kind)));
+walker!(Option<String>, Text, |v, key, value, Text(kind)| match kind {
+    TextKind::Note => *value = visited(v, key, value.take().map(numbers::Note)).map(|it| it.0),
+    _ => v.text(key, value, rule(kind)),
+});
 walker!(Vec<String>, Text, |v, key, value, Text(kind)| v.texts(key, value, rule(kind)));
 walker!(SmolStr, Text, |v, key, value, Text(kind)| {
     let mut text = value.to_string();

@@ -168,6 +168,7 @@ macro_rules! textual {
 }
 
 textual!(String, PathBuf, Name, Duration, IpAddr, SocketAddr, IpNet, Host, PortRange, HostPattern);
+textual!(crate::numbers::Note);
 textual!(trunk::Zone, trunk::Hours, trunk::Holiday);
 textual!(TargetSpec, SipTarget, trunk::RecorderUri, FalloutVia, Listen, Peer, HomePort);
 

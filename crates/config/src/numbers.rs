@@ -2,7 +2,7 @@
 
 use trunk::{Name, Number};
 
-use crate::field::{Field, Sink, clip};
+use crate::field::{Field, Sink, Textual, clip};
 use crate::out::Out;
 use crate::rules;
 use crate::tree::{Node, Value};
@@ -59,8 +59,26 @@ pub(crate) fn label(text: &str) -> Option<Complaint> {
     free_text(text, 200).or_else(lines)
 }
 
-/// Free text of several lines.
+/// Free text of several lines, which may have tabs.
+pub(crate) struct Note(pub(crate) String);
+
+impl Textual for Note {
+    const WHAT: &'static str = "text";
+
+    fn parse(text: &str) -> Result<Note, Complaint> {
+        note(text).map_or_else(|| Ok(Note(text.to_owned())), Err)
+    }
+
+    fn print(&self) -> String {
+        self.0.clone()
+    }
+}
+
+/// The rule of a [`Note`].
 pub(crate) fn note(text: &str) -> Option<Complaint> {
+    if text.chars().any(|it| it.is_control() && !matches!(it, '\n' | '\r' | '\t')) {
+        return Some(Complaint::new("a control character in text", "a note may have line breaks and tabs"));
+    }
     free_text(text, 2_000)
 }
 
