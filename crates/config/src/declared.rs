@@ -1,10 +1,11 @@
 //! Passes each declared setting to a [`Visit`], in the way that its check asks for.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use trunk::declare::{
-    Any, Apart, AtGatewayTop, Declared, DialPrefixes, Key, Needed, OneOf, SentPrefixes, Shared, SomeOf,
-    Status, Steps, Table, Tables, Telephone, Text, TextKind, Walk, Walker, Within,
+    Any, Apart, AtGatewayTop, Declared, DialPrefixes, Key, Needed, OneOf, OrOff, SentPrefixes, Shared,
+    SomeOf, Status, Steps, Table, Tables, Telephone, Text, TextKind, Walk, Walker, Within,
 };
 use trunk::{FlowValue, Name, SmolStr, Word};
 
@@ -58,6 +59,7 @@ walker!(where T: Word; Vec<T>, SomeOf, |v, key, value, _| {
     let words: Vec<_> = value.drain(..).map(Worded).collect();
     value.extend(visited(v, key, words).into_iter().map(|word| word.0));
 });
+walker!(Option<Duration>, OrOff, |v, key, value, _| *value = visited(v, key, field::OrOff(*value)).0);
 walker!(u16, Status, |v, key, value, _| *value = visited(v, key, field::Status::<true>(*value)).0);
 walker!(Option<u16>, Status, |v, key, value, _| {
     *value = visited(v, key, value.map(field::Status::<false>)).map(|status| status.0);

@@ -580,6 +580,30 @@ impl<T: Field> Field for Option<T> {
     }
 }
 
+/// An optional duration that `"off"` clears.
+pub(crate) struct OrOff(pub(crate) Option<Duration>);
+
+impl Field for OrOff {
+    fn schema() -> serde_json::Value {
+        Option::<Duration>::schema()
+    }
+
+    fn what() -> String {
+        Option::<Duration>::what()
+    }
+
+    fn read(node: &Node, sink: &mut Sink<'_, '_>) -> Option<Self> {
+        match &node.value {
+            Value::Text(text) if text == "off" => Some(OrOff(None)),
+            _ => Option::read(node, sink).map(OrOff),
+        }
+    }
+
+    fn write(&self) -> Out {
+        self.0.write()
+    }
+}
+
 impl<T: Field> Field for Vec<T> {
     fn schema() -> serde_json::Value {
         json!({"type": "array", "items": T::schema()})

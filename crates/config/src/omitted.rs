@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use trunk::{Kind, Resource, Word};
 
 use crate::load::Item;
+use crate::profiles;
 
 /// The kept keys that each resource of a set omits, by its position in the set.
 #[derive(Debug, Clone, Default)]
@@ -42,8 +43,10 @@ impl Omitted {
             let stored = stored(resource.kind(), resource.name());
             let mut as_new = resource.clone();
             for key in keys {
-                resource.keep(key, stored.as_ref(), version);
-                as_new.keep(key, None, version);
+                let keep =
+                    if profiles::added_key(resource) == Some(*key) { profiles::keep } else { Resource::keep };
+                keep(resource, key, stored.as_ref(), version);
+                keep(&mut as_new, key, None, version);
             }
             // An import may be about to give an empty tariff its rates.
             depends |= resource.kind() == Kind::Tariff || *resource != as_new;
@@ -52,16 +55,16 @@ impl Omitted {
     }
 }
 
-/// [`Kind::kept_keys`], computed once.
-pub(crate) fn kept_keys(kind: Kind) -> impl Iterator<Item = &'static str> {
+/// [`Kind::kept_keys`], computed once, and the key that a trunk's profile has gained.
+pub(crate) fn kept_keys(resource: &Resource) -> impl Iterator<Item = &'static str> {
     static KEYS: LazyLock<BTreeMap<Kind, Vec<String>>> =
         LazyLock::new(|| Kind::ALL.iter().map(|kind| (*kind, kind.kept_keys())).collect());
-    KEYS.get(&kind).into_iter().flatten().map(String::as_str)
+    KEYS.get(&resource.kind()).into_iter().flatten().map(String::as_str).chain(profiles::added_key(resource))
 }
 
 fn omitted_by(item: &Item) -> Vec<&'static str> {
     let is_omitted = |key: &str| item.node.key_span_at(&key.split('.').collect::<Vec<_>>()).is_none();
-    let mut keys: Vec<_> = kept_keys(item.resource.kind()).filter(|key| is_omitted(key)).collect();
+    let mut keys: Vec<_> = kept_keys(&item.resource).filter(|key| is_omitted(key)).collect();
     // The increments are part of the prices, so they stay with the rates.
     if keys.contains(&"rates") && is_omitted("increments") {
         keys.push("increments");

@@ -159,12 +159,14 @@ fn text(value: &Out) -> Option<String> {
 fn whole(resource: &Resource, reveals: bool) -> Out {
     let mut writer = Writer::new(reveals);
     schema::resource(&mut resource.clone(), &mut writer);
-    Out::Table(writer.finish())
+    let mut entries = writer.finish();
+    profiles::print_cleared(resource, &mut entries);
+    Out::Table(entries)
 }
 
 /// The values that differ from their defaults, and all kept keys but the `omitted` ones.
 fn for_file(resource: &Resource, omitted: &[&str], reveals: bool) -> Out {
-    let kept: Vec<&str> = kept_keys(resource.kind()).collect();
+    let kept: Vec<&str> = kept_keys(resource).collect();
     let implied = without_keys(defaults(resource), &kept);
     without_keys(whole(resource, reveals), omitted).without(&implied)
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use trunk::Settings;
+use trunk::declare::Declared;
+use trunk::{Resource, Settings};
 
 use crate::field::Sink;
 use crate::load::Passwords;
@@ -48,6 +49,45 @@ pub fn profile_to_json(name: &str) -> Option<serde_json::Value> {
     let mut entries = vec![("name".to_owned(), Out::Text(name.to_owned()))];
     entries.extend(writer.finish());
     Some(Out::Table(entries).to_json())
+}
+
+/// The key that a trunk's profile has gained since release 0.3.
+pub(crate) fn added_key(resource: &Resource) -> Option<&'static str> {
+    let Resource::Trunk(trunk) = resource else { return None };
+    match trunk.profile.as_str() {
+        "flip" => Some("timers.progress"),
+        "kwebbl" => Some("outbound.request_user"),
+        _ => None,
+    }
+}
+
+/// Fills in an [`added_key`] that a file omits. A trunk that is stored without it stays so, and formats before version 14
+/// can't store it. Any other trunk gets the profile's value.
+pub(crate) fn keep(resource: &mut Resource, key: &str, stored: Option<&Resource>, version: u32) {
+    let Resource::Trunk(trunk) = resource else { return };
+    let Some(profile) = profile(&trunk.profile) else { return };
+    let default = Settings::default();
+    let lacks_key = match stored {
+        Some(Resource::Trunk(stored)) if stored.profile == trunk.profile => {
+            let mut key_alone = default.clone();
+            key_alone.copy_key(key, &stored.settings);
+            key_alone == default
+        }
+        _ => version < 14,
+    };
+    trunk.settings.copy_key(key, if lacks_key { &default } else { profile });
+}
+
+/// Prints an absent `timers.progress` as `"off"` if the profile has one, which a reader would fill in.
+pub(crate) fn print_cleared(resource: &Resource, entries: &mut [(String, Out)]) {
+    let Resource::Trunk(trunk) = resource else { return };
+    if trunk.timers.progress.is_none()
+        && profile(&trunk.profile).is_some_and(|it| it.timers.progress.is_some())
+        && let Some((_, Out::Table(timers))) = entries.iter_mut().find(|(key, _)| key == "timers")
+        && let Some((_, progress)) = timers.iter_mut().find(|(key, _)| key == "progress")
+    {
+        *progress = Out::Text("off".to_owned());
+    }
 }
 
 fn all() -> &'static BTreeMap<String, Settings> {
@@ -95,7 +135,29 @@ mod tests {
         for (name, settings) in all().iter().filter(|(name, _)| *name != "teams") {
             let profile = trunk::Name::new(name).unwrap();
             let trunk = trunk::Trunk { profile, settings: settings.clone(), ..trunk::Trunk::default() };
-            assert_eq!(trunk::Resource::Trunk(Box::new(trunk)).key_newer_than(13), None, "{name}");
+            let mut trunk = Resource::Trunk(Box::new(trunk));
+            assert_eq!(trunk.key_newer_than(14), None, "{name}");
+            if let Some(key) = added_key(&trunk) {
+                keep(&mut trunk, key, None, 13);
+            }
+            assert_eq!(trunk.key_newer_than(13), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_trunk_from_before_an_addition_to_its_profile_survives_print_and_parse() {
+        let read = |text: String, notation| {
+            let sources = [Source { path: "r".to_owned(), text }];
+            crate::read_resources(&sources, notation, &Passwords::Refuse).unwrap().resources.remove(0)
+        };
+        for name in ["flip", "kwebbl"] {
+            let new = read(format!("[[trunk]]\nname = 't'\nprofile = '{name}'"), crate::Notation::Toml);
+            let mut old = new.clone();
+            keep(&mut old, added_key(&new).unwrap(), None, 13);
+            assert_ne!(old, new);
+            assert_eq!(read(crate::resource_to_toml(&old), crate::Notation::Toml), old);
+            let whole = serde_json::json!({ "trunk": [crate::resource_to_json(&old)] });
+            assert_eq!(read(whole.to_string(), crate::Notation::Json), old);
         }
     }
 

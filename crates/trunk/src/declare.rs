@@ -226,6 +226,9 @@ pub struct Needed;
 /// Any value of its type. A gateway has this key at its top level too, and prints it there.
 pub struct AtGatewayTop;
 
+/// An optional duration that a profile may set, and that `"off"` clears.
+pub struct OrOff;
+
 /// An international telephone number.
 pub struct Telephone;
 

@@ -168,8 +168,9 @@ settings! {
         5 ring: Duration = Duration::from_secs(60), Any;
         /// The time to wait for any response from a target before the next one is tried.
         6 no_response: Duration = Duration::from_secs(4), Any;
-        /// The time to wait from 100 to a target's first 18x before the next one is tried. None: as long as it may ring.
-        7 progress: Option<Duration> = None, Any, since 14;
+        /// The time to wait from 100 to a target's first 18x before the next one is tried. None, or `"off"`: as long as it
+        /// may ring.
+        7 progress: Option<Duration> = None, OrOff, since 14;
     }
 }
 

@@ -44,6 +44,10 @@ fn fl2_the_queue_gets_the_call_when_flip_is_unavailable() {
     flip.is_called();
     to_the_queue(a, 5);
 
+    let a = carrier.calls(SERVICE);
+    flip.is_called().responds(100);
+    to_the_queue(a, 11);
+
     ladder.set("trunk flip", "probe = { interval = '1s', down_after = 1 }");
     flip.answers_by_itself(&[]);
     ladder.wait(seconds(40));

@@ -81,12 +81,12 @@ fn kw14_kw15_a_trunk_has_several_numbers_and_caller_ids() {
     ladder.add("[[number]]\ne164 = '+31201110003'\ntrunk = 'bakery'");
     ladder.set("trunk bakery", &format!("caller_ids = ['{OWN}', '+31201110003']"));
     let [pbx, _, carrier] = peers(&ladder);
-    pbx.registered();
+    pbx.register(600).with("Contact: <sip:s@192.0.2.51>").send().receives(200);
     let asserting =
         |number: &str| pbx.invite(FAR).with(&format!("P-Asserted-Identity: <sip:{number}@example.com>"));
     for number in [OWN, "+31201110003"] {
-        // The Request-URI is the registered Contact (RFC 3261 §10.1).
-        assert_eq!(call(carrier.invite(number), pbx).user_in("To"), number);
+        let invite = call(carrier.invite(number), pbx);
+        assert_eq!([invite.user(), invite.user_in("To")], [number; 2]);
         assert_eq!(call(asserting(number), carrier).user_in("From"), number);
     }
     assert_eq!(call(asserting("+31209999999"), carrier).user_in("From"), OWN);
