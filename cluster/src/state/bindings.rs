@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use machine::ClusterTime;
 use machine::museum::planted;
 use record::NodeId;
 use serde::{Deserialize, Serialize};
-use trunk::{Name, SipTarget, Trunk};
+use trunk::{Claims, Name, SipTarget, Transport, Trunk};
 
 use super::State;
 use super::digest::Mixer;
@@ -35,6 +36,8 @@ pub(super) struct Bindings {
     asked: OrdMap<SipTarget, OrdSet<Key>>,
     /// When each runs out; follows from them, too.
     ends: OrdSet<(ClusterTime, Key)>,
+    /// Their source addresses; derived from `bound`.
+    sources: Claims,
 }
 
 /// [`Bindings`] in a snapshot's head. That has any only before version 14, when each account has one.
@@ -120,6 +123,9 @@ impl Bindings {
         if let Some(target) = binding.place.asked_at() {
             self.asked.entry(target).or_default().insert(key.clone());
         }
+        for at in sources(&binding.place) {
+            self.sources.add(at, &key.0.0);
+        }
         self.ends.insert((binding.expires, key.clone()));
         self.bound.insert(key, binding);
     }
@@ -129,6 +135,9 @@ impl Bindings {
             self.digest = self.digest.wrapping_sub(digest(key, &old));
             self.ends.remove(&(old.expires, key.clone()));
             self.leave(key, &old.place);
+            for at in sources(&old.place) {
+                self.sources.remove(at, &key.0.0);
+            }
         }
     }
 
@@ -164,6 +173,11 @@ impl State {
     /// All unexpired bindings, by trunk and account.
     pub fn bindings(&self) -> impl Iterator<Item = (&Name, u8, &Arc<Binding>)> {
         self.bindings.iter().filter(|(_, _, binding)| binding.expires > self.time)
+    }
+
+    /// The addresses from which trunks are registered.
+    pub fn registered_sources(&self) -> &Claims {
+        &self.bindings.sources
     }
 
     /// Whether a use of a nonce could be made now.
@@ -307,6 +321,13 @@ impl State {
         }
         taken
     }
+}
+
+/// The source of a REGISTER. A connection comes from an ephemeral port, so the port at which its device listens counts too.
+fn sources(place: &Place) -> impl Iterator<Item = SocketAddr> {
+    let source = place.flow.remote;
+    let listening = SocketAddr::new(source.ip(), place.port.unwrap_or(place.transport.default_port()));
+    std::iter::once(source).chain((place.flow.transport != Transport::Udp).then_some(listening))
 }
 
 /// Whether a Contact of the REGISTER with this Call-ID refreshes, replaces or removes a binding.

@@ -93,7 +93,9 @@ gates! {
         /// Whether a queue's `max_length` is enforced.
         limits_queues,
         /// Whether an import marks the blocked rates of its deck.
-        marks_imported_blocks
+        marks_imported_blocks,
+        /// Whether resources and plans record the SIP targets that a tenant has named.
+        restricts_targets
     }
 }
 

@@ -48,7 +48,7 @@ frozen! { Plan = trunk::Plan {
 frozen! { Target = trunk::Target {
     party: Party, uri: String, host: Host, port: Option<u16>, transport: Transport, slots: Vec<Slot>, is_failover: bool,
     registered: Option<Registration>, redirected | forwarded: Redirect
-} + forwards, service, headers }
+} + forwards, service, headers, restricted }
 
 frozen! { Registration = trunk::Registration { route: Vec<String>, user: String } }
 

@@ -238,6 +238,7 @@ pub fn target(gateway: &str) -> Target {
         forwards: None,
         service: None,
         headers: None,
+        restricted: None,
     }
 }
 

@@ -224,6 +224,17 @@ impl Caller {
                 TENANTS_KEYS.join(", ")
             ));
         }
+        let undoes_recording = match (old, new) {
+            (Resource::Trunk(old), Resource::Trunk(new)) => old.recording.is_undone_by(&new.recording),
+            (Resource::Gateway(old), Resource::Gateway(new)) => old.recording.is_undone_by(&new.recording),
+            _ => false,
+        };
+        if undoes_recording {
+            return Some(format!(
+                "{what}: the provider has set `recording.required`, so its recorders, their order and their mode stay, and \
+                 so does the last recorder; add yours beside them, or ask the provider"
+            ));
+        }
         let known = old.references();
         let is_known = |kind, name: &str| known.iter().any(|it| it.kind == kind && it.name.as_str() == name);
         let is_seen = |kind, name: &str| all.get(kind, name).is_some_and(|it| self.sees_resource(&it, all));

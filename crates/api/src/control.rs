@@ -288,7 +288,7 @@ pub(crate) fn target(
     match caller
         .tenant
         .as_ref()
-        .and_then(|_| reserved::refused_target(&spec, trunk, &resources, &OwnAddresses::of(node)))
+        .and_then(|_| reserved::refused_target(node, &spec, trunk, &resources, &OwnAddresses::of(node)))
     {
         Some(why) => Err(Problem::forbidden(why)),
         None => Ok(spec),

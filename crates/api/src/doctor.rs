@@ -11,7 +11,7 @@ use node::NodeHandle;
 use serde::Serialize;
 use serde_json::Value;
 use trunk::settings::{MediaMode, Reinvite};
-use trunk::{Host, Resources, SipTarget, TargetSpec, Trunk};
+use trunk::{Host, Party, Resources, SipTarget, TargetSpec, Trunk};
 use utoipa::ToSchema;
 
 use crate::access::Caller;
@@ -95,6 +95,7 @@ pub(crate) async fn examine(
             ),
         );
     }
+    findings.extend(source_names(&node, &trunk).await);
     findings.extend(accounts(&node, &trunk, &ours));
     findings.extend(refused(&node, &resources, &trunk).await);
     let (records, of) = (node.clone(), trunk.clone());
@@ -118,7 +119,7 @@ pub(crate) async fn examine(
 /// Probes the targets, and names those that are not probed.
 async fn all_reached(node: &NodeHandle, targets: targets::Targets, ours: &Ours) -> Vec<Finding> {
     let probes = targets.all.iter().take(TARGETS_MAX).map(async |(target, entry)| {
-        let mut findings = reached(node, target, ours).await;
+        let mut findings = reached(node, target, targets.restricted.get(target), ours).await;
         for (finding, entry) in findings.iter_mut().zip(entry.iter().cycle()) {
             finding.found += &format!(" (behind {entry})");
         }
@@ -152,8 +153,12 @@ async fn all_reached(node: &NodeHandle, targets: targets::Targets, ours: &Ours) 
 }
 
 /// Whether a target's name leads anywhere, and whether it answers there.
-async fn reached(node: &NodeHandle, target: &SipTarget, ours: &Ours) -> Vec<Finding> {
-    let look = node.examine(target).await;
+async fn reached(node: &NodeHandle, target: &SipTarget, party: Option<&Party>, ours: &Ours) -> Vec<Finding> {
+    let look = node.examine(target, party).await;
+    if let Some(barred) = look.barred {
+        let found = format!("{target} gets no calls, because of its address");
+        return vec![Finding::new("options", Outcome::Failed, found, format!("that address {barred}"))];
+    }
     let mut findings = Vec::new();
     if let Host::Name(name) = &target.host {
         let hosts: Vec<String> = look.hosts.iter().map(ToString::to_string).collect();
@@ -187,6 +192,25 @@ async fn reached(node: &NodeHandle, target: &SipTarget, ours: &Ours) -> Vec<Find
         }
     });
     findings
+}
+
+/// Whether each name in `access.hosts` has an address.
+async fn source_names(node: &NodeHandle, trunk: &Trunk) -> Vec<Finding> {
+    let mut lookups = Vec::new();
+    for host in trunk.access.hosts.iter().take(TARGETS_MAX) {
+        let Some(Host::Name(name)) = Host::parse(host) else { continue };
+        lookups.push(async move {
+            let addresses: Vec<String> =
+                node.source_addresses(&name).await.iter().map(ToString::to_string).collect();
+            if addresses.is_empty() {
+                let found = format!("{name} has no address, so it admits no source");
+                let advice = "correct the name in `access.hosts`, or give it an address in DNS";
+                return Finding::new("name", Outcome::Failed, found, advice);
+            }
+            Finding::new("name", Outcome::Ok, format!("{name} admits {}", addresses.join(", ")), "")
+        });
+    }
+    join_all(lookups).await
 }
 
 /// Whether the accounts to which calls go are registered.

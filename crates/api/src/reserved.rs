@@ -1,10 +1,11 @@
-//! Addresses that a tenant's token can't name as a SIP target. Carriers, and possibly the cluster itself, trust
-//! requests from the cluster, so a call delivered there would not be billed.
+//! Refuses a tenant's targets when they are set, where their text already shows that they may not be called. A call checks
+//! each address again when it has resolved it ([`trunk::Ownership`]).
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use node::NodeHandle;
-use trunk::{Host, Resource, Resources, ServiceAddress, TargetSpec, Trunk};
+use trunk::{Barred, Host, Party, Resource, Resources, ServiceAddress, SipTarget, TargetSpec, Trunk};
 
 /// The names, addresses and SIP ports of the cluster, as far as this node knows them.
 pub(crate) struct OwnAddresses {
@@ -60,37 +61,48 @@ impl OwnAddresses {
 }
 
 /// Why a tenant may not put `new` in place of `old`, if it adds such a target.
-pub(crate) fn refused(old: &Resource, new: &Resource, all: &Resources, own: &OwnAddresses) -> Option<String> {
+pub(crate) fn refused(
+    node: &NodeHandle,
+    old: &Resource,
+    new: &Resource,
+    all: &Resources,
+    own: &OwnAddresses,
+) -> Option<String> {
     let trunk = match new {
         Resource::Trunk(trunk) => all.trunks.get(&trunk.name)?,
         Resource::Number(number) => all.trunk_of(number)?,
         _ => return None,
     };
-    let known = targets(old);
-    targets(new).into_iter().filter(|spec| !known.contains(spec)).find_map(|spec| {
-        Some(format!("{} {}: {}", new.kind(), new.name(), refused_target(spec, trunk, all, own)?))
-    })
+    let known: BTreeSet<_> = old.delivery_entries().map(TargetSpec::plain).collect();
+    let why = new.delivery_entries().filter(|it| !known.contains(it.plain())).find_map(|spec| match spec
+        .plain()
+    {
+        TargetSpec::Trunk { name, .. } if !all.is_same_customer(trunk, name) => {
+            Some(format!("{spec} {}", Barred::Customer))
+        }
+        _ => refused_target(node, spec, trunk, all, own),
+    })?;
+    Some(format!("{} {}: {why}", new.kind(), new.name()))
 }
 
 /// Why a tenant may not send a trunk's calls to a target.
 pub(crate) fn refused_target(
+    node: &NodeHandle,
     spec: &TargetSpec,
     trunk: &Trunk,
     all: &Resources,
     own: &OwnAddresses,
 ) -> Option<String> {
-    let (host, port) = match spec.plain() {
-        TargetSpec::Sip(it) => (it.host.clone(), it.port.unwrap_or(it.transport().default_port())),
-        TargetSpec::Srv(domain) => (Host::Name(domain.clone()), 0),
-        _ => return None,
+    let target = spec.sip_target()?;
+    let port = target.address().map_or(0, |at| at.port());
+    let barred = if all.gate().names_gateway(trunk, &target.host, port) {
+        Barred::Carrier
+    } else if own.has(trunk, &target.host, port) {
+        Barred::Cluster
+    } else {
+        node.barred(&Party::Trunk { name: trunk.name.clone(), account: None }, target.address()?)?
     };
-    if all.gate().names_gateway(trunk, &host, port) {
-        return Some(format!(
-            "{spec} is the address of a gateway; to forward calls, write `number:` and the number"
-        ));
-    }
-    own.has(trunk, &host, port)
-        .then(|| format!("{spec} is an address of this cluster; write `number:` and the number"))
+    Some(format!("{spec} {barred}"))
 }
 
 /// Why a tenant's service may not be at a host. Names are checked when they are resolved.
@@ -99,36 +111,31 @@ pub(crate) fn private(node: &NodeHandle, host: Option<&Host>) -> Option<String> 
     Some(format!("{address} is no public address; the operator can allow it in media.tenant_networks"))
 }
 
-/// Why a tenant may not put `new` in place of `old`, if it adds a bot, a look-up or a recorder that is not public, or a recorder at
-/// a carrier.
+/// Why a tenant may not put `new` in place of `old`, if it adds a bot, a look-up or a recorder at an address that it may not
+/// name.
 pub(crate) fn refused_service(
     node: &NodeHandle,
     old: &Resource,
     new: &Resource,
     all: &Resources,
+    own: &OwnAddresses,
 ) -> Option<String> {
     let (mut before, mut after) = (old.clone(), new.clone());
     let known: Vec<String> = ServiceAddress::all_of(&mut before).into_iter().map(|it| it.text).collect();
-    let is_carrier = |it: &ServiceAddress<'_>| match (old, &it.host) {
-        (Resource::Trunk(trunk), Some(host)) => {
-            it.text.starts_with("sip") && all.gate().names_gateway(trunk, host, 0)
+    let refused_recorder = |target: SipTarget| match old {
+        Resource::Trunk(trunk) => refused_target(node, &TargetSpec::Sip(target), trunk, all, own),
+        Resource::Gateway(gateway) => {
+            let barred = node.barred(&Party::Gateway { name: gateway.name.clone() }, target.address()?)?;
+            Some(format!("{target} {barred}"))
         }
-        _ => false,
+        _ => None,
     };
     let why = ServiceAddress::all_of(&mut after)
         .into_iter()
         .filter(|it| !known.contains(&it.text))
-        .find_map(|it| {
-            private(node, it.host.as_ref())
-                .or_else(|| is_carrier(&it).then(|| format!("{} is the address of a gateway", it.text)))
+        .find_map(|it| match SipTarget::parse(&it.text) {
+            Ok(recorder) => refused_recorder(recorder),
+            Err(_) => private(node, it.host.as_ref()),
         })?;
     Some(format!("{} {}: {why}", new.kind(), new.name()))
-}
-
-fn targets(resource: &Resource) -> Vec<&TargetSpec> {
-    match resource {
-        Resource::Trunk(trunk) => trunk.delivery.targets.iter().chain(&trunk.delivery.failover).collect(),
-        Resource::Number(number) => number.delivery.iter().collect(),
-        _ => Vec::new(),
-    }
 }

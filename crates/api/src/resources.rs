@@ -300,7 +300,12 @@ pub(crate) async fn put_all(
             Some(_) => check_targets(node, &before, &set.resources, &resources).map(|()| Vec::new())?,
             None => config::conflicts(&set.resources, &resources),
         };
-        let stored = caller.stored(set.resources.clone(), &resources);
+        let mut stored = caller.stored(set.resources.clone(), &resources);
+        if node.cluster().read(|state| state.version().restricts_targets()) {
+            for (new, old) in stored.iter_mut().zip(&before) {
+                new.record_authors(old.as_ref(), caller.tenant.is_some());
+            }
+        }
         let outcome = if dry_run {
             node.cluster().rehearse(stored)
         } else {
@@ -369,7 +374,7 @@ fn judge(
     if refused.is_empty() { Ok(before) } else { Err(Problem::file(refused)) }
 }
 
-/// Refuses a tenant's SIP targets at gateways and at the cluster.
+/// Refuses a tenant's targets at addresses that it may not name.
 fn check_targets(
     node: &NodeHandle,
     before: &[Option<Resource>],
@@ -381,7 +386,8 @@ fn check_targets(
     let refused: Vec<String> = pairs
         .filter_map(|(old, new)| {
             let old = old.as_ref()?;
-            reserved::refused(old, new, all, &own).or_else(|| reserved::refused_service(node, old, new, all))
+            reserved::refused(node, old, new, all, &own)
+                .or_else(|| reserved::refused_service(node, old, new, all, &own))
         })
         .collect();
     if refused.is_empty() { Ok(()) } else { Err(Problem::forbidden(refused.join("\n"))) }

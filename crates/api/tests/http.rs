@@ -12,6 +12,8 @@ mod omitted;
 mod pages;
 #[path = "http/people.rs"]
 mod people;
+#[path = "http/tenants.rs"]
+mod tenants;
 #[path = "http/uploads.rs"]
 mod uploads;
 
@@ -86,9 +88,11 @@ impl Bench {
         let mut world = World::system(clock, Arc::new(disk), Arc::new(relay));
         world.resolve = Arc::new(Zone);
         let listen = vec![(Transport::Udp, "127.0.0.1:0".parse().expect("literal"))];
+        let tenant_networks =
+            ["127.0.0.0/28", "192.0.2.8/32"].map(|it| it.parse().expect("literal")).to_vec();
         let node = Node::start(
             world,
-            NodeConfig { trace_bytes: 1 << 20, ..NodeConfig::new(NodeId(1), "a", listen) },
+            NodeConfig { trace_bytes: 1 << 20, tenant_networks, ..NodeConfig::new(NodeId(1), "a", listen) },
         )
         .await
         .expect("a node");

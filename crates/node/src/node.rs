@@ -288,9 +288,19 @@ impl NodeHandle {
         self.parts.refusals.everywhere().await
     }
 
-    /// Checks a target now: resolves its name and sends it OPTIONS.
-    pub async fn examine(&self, target: &SipTarget) -> Examined {
-        self.parts.trunks.examine(target).await
+    /// Checks a target now: resolves its name and sends it OPTIONS. `party`: the trunk whose tenant has named it.
+    pub async fn examine(&self, target: &SipTarget, party: Option<&Party>) -> Examined {
+        self.parts.trunks.examine(target, party).await
+    }
+
+    /// Why the tenant of a party may not name an address. A node that holds no address leaves that to the call.
+    pub fn barred(&self, party: &Party, at: SocketAddr) -> Option<trunk::Barred> {
+        self.parts.homes.all().first()?.context().check_owner(party, at).err()
+    }
+
+    /// The addresses that a name in `access.hosts` admits.
+    pub async fn source_addresses(&self, name: &str) -> Vec<std::net::IpAddr> {
+        self.parts.source_names.addresses_of(name).await
     }
 
     /// Runs the portability look-ups that a call from a party would get now.

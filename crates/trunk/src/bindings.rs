@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::net::SocketAddr;
 
+use crate::claims::Claims;
 use crate::name::Name;
 use crate::party::Transport;
 use crate::plan::Registration;
@@ -103,6 +104,26 @@ pub trait Bindings: Debug + Send + Sync {
     /// Whether an address that a tenant has chosen may lead there.
     fn may_reach(&self, address: std::net::IpAddr) -> bool {
         crate::is_public(address)
+    }
+
+    /// The addresses from which trunks are registered.
+    fn registered_sources(&self) -> Claims {
+        Claims::default()
+    }
+
+    /// The addresses of the host names that the provider has given trunks as targets.
+    fn resolved_targets(&self) -> Claims {
+        Claims::default()
+    }
+
+    /// Whether a node or a floating home has this address.
+    fn is_cluster_address(&self, _address: std::net::IpAddr) -> bool {
+        false
+    }
+
+    /// Whether every node reads the mark of a target that a tenant has named.
+    fn restricts_targets(&self) -> bool {
+        true
     }
 
     /// Whether a connection of this node is still open.

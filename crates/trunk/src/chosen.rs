@@ -57,7 +57,14 @@ impl Chosen<'_> {
         }
         let mut spec = self.spec.clone();
         spec.url_mut().into_iter().for_each(|url| url.is_restricted = self.is_restricted);
-        call.connected(resources, &[spec])
+        let mut targets = call.connected(resources, &[spec]);
+        if self.is_restricted && self.spec.sip_target().is_some() && call.routing.bindings.restricts_targets()
+        {
+            for target in &mut targets {
+                target.restricted = Some(());
+            }
+        }
+        targets
     }
 
     /// The plan of a call that the API sends there for a trunk. A number is called as the trunk would call it; any other target

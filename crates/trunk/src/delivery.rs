@@ -248,6 +248,7 @@ impl<'a> Expansion<'a> {
             forwards: None,
             service: None,
             headers: None,
+            restricted: None,
         };
         for _ in 0..owner.delivery.tries.max(1) {
             self.put(owner, target.clone(), is_down);
@@ -294,6 +295,7 @@ impl<'a> Expansion<'a> {
             forwards: None,
             service,
             headers: None,
+            restricted: None,
         };
         self.put(owner, target, false);
     }
@@ -317,8 +319,10 @@ impl<'a> Expansion<'a> {
         let is_away = may_leave && !owner.is_at(&target.host);
         let slots = if is_away { Vec::new() } else { self.slots(owner) };
         let is_down = self.routing.bindings.is_down(target);
+        let restricted = resources.is_tenant_target(&owner.name, target).then_some(());
         for _ in 0..owner.delivery.tries.max(1) {
-            self.put(owner, at(target, party.clone(), user, slots.clone(), is_failover), is_down);
+            let attempt = at(target, party.clone(), user, slots.clone(), is_failover);
+            self.put(owner, Target { restricted, ..attempt }, is_down);
         }
     }
 

@@ -20,11 +20,13 @@
 
 mod access;
 mod alerts;
+mod authorship;
 mod bindings;
 mod blocklists;
 mod capacity;
 mod carriers;
 mod chosen;
+mod claims;
 mod country;
 pub mod declare;
 mod delivery;
@@ -51,6 +53,7 @@ mod number_filter;
 mod order;
 mod outbound;
 mod outgoing;
+mod ownership;
 mod party;
 mod plan;
 mod portability;
@@ -91,6 +94,7 @@ pub use blocklists::{Blocklist, Blocklists, ListChange, ListId, ListKind, Patter
 pub use capacity::{NUMBERS_MAX, RATES_MAX, TRUNKS_MAX, check_capacity};
 pub use carriers::{COMPARED_MS, Carried};
 pub use chosen::Chosen;
+pub use claims::Claims;
 pub use country::{has_possible_length, is_country, may_begin_a_number};
 pub use delivery::InFlow;
 pub use dial_plan::{Called, DialPlan, NationalPlan, NumberKind};
@@ -99,7 +103,7 @@ pub use failover::{Next, Outcome};
 pub use forward::Forward;
 pub use headers::{Fate, PLACEHOLDERS, Way, fate, is_hidden, is_same_header};
 pub use identity::{Caller, Given, Presented, Received};
-pub use index::{Hosts, TlsIdentities};
+pub use index::{Hosts, TlsIdentities, TrunkTargets};
 pub use locate::{Hop, Question, Records, Wanted};
 pub use money::UnitPrice;
 pub use name::{Name, NameError};
@@ -108,6 +112,7 @@ pub use number::{clipped, compact, escape as escaped, international, is_extensio
 pub use number_filter::NumberFilter;
 pub use outbound::{NumberIn, is_number, is_parameter, split_uri};
 pub use outgoing::Gate;
+pub use ownership::{Barred, Ownership};
 pub use party::{Direction, Party, Scope, Side, Slot, Transport};
 pub use plan::{Plan, Registration, Target};
 pub use portability::{Listing, LookedUp, Lookups, NumberQuery, RoutingNumber, without_portability};

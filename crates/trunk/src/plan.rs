@@ -86,6 +86,9 @@ pub struct Target {
     /// The header fields that a look-up has added.
     #[serde(index = 13, skip_serializing_if = "Option::is_none")]
     pub headers: Option<Box<[(String, String)]>>,
+    /// Present if a tenant has named it, so that the owner of its address decides. Since version 15.
+    #[serde(index = 70, skip_serializing_if = "Option::is_none")]
+    pub restricted: Option<()>,
 }
 
 impl Target {

@@ -256,6 +256,7 @@ impl Redirect {
             forwards: None,
             service: None,
             headers: None,
+            restricted: None,
             uri: contact.uri,
         }
     }
@@ -324,6 +325,7 @@ mod tests {
             forwards: None,
             service: None,
             headers: None,
+            restricted: None,
         }
     }
 

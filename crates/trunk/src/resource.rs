@@ -465,6 +465,8 @@ settings! {
         /// The ISO 3166 code of the country in which its users dial. Its [emergency numbers](../connect/emergency-calls.md),
         /// public short numbers and [national forms](../connect/dialling.md) then apply. None: that of its tenant.
         14 country: Option<String> = None, Text(TextKind::Country), since 15;
+        /// The SIP targets that the provider has set, once a tenant has changed them. None: those that it has.
+        70 provider_targets: Option<Box<[SipTarget]>> = None, Apart, since 15;
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.
@@ -545,6 +547,8 @@ settings! {
         4 cnam: Option<String> = None, Text(TextKind::NotEmpty);
         /// Whether calls from gateways to it show a name that is looked up by `[cnam]`.
         5 cnam_lookup: bool = false, Any;
+        /// The SIP targets that the provider has set, once a tenant has changed them. None: those that it has.
+        70 provider_targets: Option<Box<[SipTarget]>> = None, Apart, since 15;
     }
 }
 

@@ -10,7 +10,7 @@ use thiserror::Error;
 
 use crate::blocklists::Blocklists;
 use crate::carriers::Carriers;
-use crate::index::{Hosts, Index, Parties};
+use crate::index::{Hosts, Index, Parties, TrunkTargets};
 use crate::name::Name;
 use crate::party::{Scope, Side};
 use crate::reject::Reject;
@@ -21,6 +21,7 @@ use crate::route::Route;
 use crate::schedule::Schedule;
 use crate::sink::Sink;
 use crate::suspension::Suspensions;
+use crate::target::SipTarget;
 
 use crate::words::words;
 
@@ -406,6 +407,25 @@ impl Resources {
     /// targets.
     pub fn host_names(&self) -> BTreeSet<String> {
         self.index.sources.host_names()
+    }
+
+    /// Whether a tenant has put this target into a list of a trunk or of one of its numbers.
+    pub fn is_tenant_target(&self, trunk: &Name, target: &SipTarget) -> bool {
+        let restricted = &self.index.targets.restricted;
+        !restricted.is_empty() && restricted.contains_key(&(target.clone(), trunk.clone()))
+    }
+
+    /// Whether the provider has given a trunk a target with this host and port.
+    pub fn is_provider_peer(&self, trunk: &Name, target: &SipTarget) -> bool {
+        match target.address() {
+            Some(at) => self.index.targets.addresses.has(at, trunk),
+            None => self.index.targets.names.contains_key(&(target.peer(), trunk.clone())),
+        }
+    }
+
+    /// The targets whose addresses [`crate::Bindings::resolved_targets`] gives.
+    pub fn named_targets(&self) -> &TrunkTargets {
+        &self.index.targets.names
     }
 
     /// The rejection of a call at this concurrency limit, with the owner's response settings.

@@ -381,6 +381,7 @@ pub(crate) fn at(
         forwards: None,
         service: None,
         headers: None,
+        restricted: None,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::service::ServiceUrl;
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -136,6 +136,11 @@ impl SipTarget {
         if self.secure { Transport::Tls } else { self.transport.unwrap_or(Transport::Udp) }
     }
 
+    /// Its address and port, unless its host is a name.
+    pub fn address(&self) -> Option<SocketAddr> {
+        Some(SocketAddr::new(self.host.ip()?, self.port.unwrap_or(self.transport().default_port())))
+    }
+
     /// The Request-URI for a call to `user`, which is already escaped.
     pub fn uri(&self, user: &str) -> String {
         let user = self.user.as_deref().unwrap_or(user);
@@ -238,6 +243,15 @@ impl TargetSpec {
         match self {
             TargetSpec::Scheduled(it) => it.target.plain(),
             plain => plain,
+        }
+    }
+
+    /// The URI of a `sip:` or `srv:` entry.
+    pub fn sip_target(&self) -> Option<SipTarget> {
+        match self.plain() {
+            TargetSpec::Sip(target) => Some(target.clone()),
+            TargetSpec::Srv(domain) => Some(SipTarget::of_domain(domain)),
+            _ => None,
         }
     }
 

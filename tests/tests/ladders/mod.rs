@@ -28,6 +28,7 @@ mod t50_stop;
 mod t50_takeover;
 mod t50_usage;
 mod teams;
+mod tenants;
 mod tls;
 mod transfer;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use node::NodeHandle;
-use trunk::{FalloutVia, Gateway, Name, Resources, SipTarget, Step, TargetSpec, Trunk};
+use trunk::{FalloutVia, Gateway, Name, Party, Resources, SipTarget, Step, TargetSpec, Trunk};
 
 use crate::access::Caller;
 
@@ -16,12 +16,21 @@ pub(super) struct Targets {
     pub(super) hidden: BTreeSet<String>,
     /// Entries that lead to no target.
     pub(super) dead_ends: BTreeSet<String>,
+    /// The targets that a tenant has set or registered, with their trunks.
+    pub(super) restricted: BTreeMap<SipTarget, Party>,
 }
 
 /// Follows every entry of a trunk.
 pub(super) fn of(node: &NodeHandle, resources: &Resources, caller: &Caller, trunk: &Trunk) -> Targets {
-    let mut walk =
-        Walk { node, resources, caller, seen: BTreeSet::new(), found: Vec::new(), is_hidden: false };
+    let mut walk = Walk {
+        node,
+        resources,
+        caller,
+        seen: BTreeSet::new(),
+        found: Vec::new(),
+        restricted: BTreeMap::new(),
+        is_hidden: false,
+    };
     let own = resources.numbers_of(&trunk.name).flat_map(|number| &number.delivery);
     let queue = trunk.destinations.fallout.iter().filter(|it| resources.number(it).is_some());
     let mut entries: BTreeSet<TargetSpec> =
@@ -45,7 +54,7 @@ pub(super) fn of(node: &NodeHandle, resources: &Resources, caller: &Caller, trun
             targets.all.entry(target).or_insert_with(|| is_indirect.then(|| entry.to_string()));
         }
     }
-    targets
+    Targets { restricted: walk.restricted, ..targets }
 }
 
 struct Walk<'a> {
@@ -54,6 +63,7 @@ struct Walk<'a> {
     caller: &'a Caller,
     seen: BTreeSet<(Name, TargetSpec)>,
     found: Vec<SipTarget>,
+    restricted: BTreeMap<SipTarget, Party>,
     is_hidden: bool,
 }
 
@@ -69,11 +79,16 @@ impl Walk<'_> {
         let resources = self.resources;
         match entry {
             TargetSpec::Scheduled(it) => self.follow(owner, &it.target),
-            TargetSpec::Sip(target) => self.found.push(target.peer()),
-            TargetSpec::Srv(domain) => self.found.push(SipTarget::of_domain(domain)),
+            TargetSpec::Sip(_) | TargetSpec::Srv(_) => {
+                if let Some(target) = entry.sip_target() {
+                    self.add(owner, target.peer(), resources.is_tenant_target(&owner.name, &target));
+                }
+            }
             TargetSpec::Account(account) => {
                 let bound = self.node.cluster().read(|state| state.bindings_of(&owner.name, *account));
-                self.found.extend(bound.iter().filter_map(|it| it.place.asked_at()));
+                for target in bound.iter().filter_map(|it| it.place.asked_at()) {
+                    self.add(owner, target, true);
+                }
             }
             TargetSpec::Number(called) => self.follow_number(owner, called),
             TargetSpec::Trunk { name, .. } => {
@@ -98,6 +113,13 @@ impl Walk<'_> {
                 }
             }
         }
+    }
+
+    fn add(&mut self, owner: &Trunk, target: SipTarget, is_restricted: bool) {
+        if is_restricted {
+            self.restricted.insert(target.clone(), Party::Trunk { name: owner.name.clone(), account: None });
+        }
+        self.found.push(target);
     }
 
     fn follow_all(&mut self, owner: &Trunk, entries: &[TargetSpec]) {

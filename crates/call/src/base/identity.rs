@@ -384,7 +384,18 @@ impl Identity {
             || self.settings(side).is_none_or(|it| it.tls.reuse_inbound);
         // Without a number, the transport takes a connection that we have opened.
         let known = if reuses { known } else { Flow { connection: 0, ..known } };
-        self.source(side, known).request(&self.context, &uri, found)
+        let next = self.source(side, known).request(&self.context, &uri, found);
+        // A tenant's Contact or Record-Route must not lead our requests to another customer.
+        let is_foreign = |party: &Party| {
+            let ownership = self.context.ownership(party);
+            party.trunk().is_some()
+                && ownership.has_tenant()
+                && ownership.check(next.remote) == Err(trunk::Barred::Customer)
+        };
+        if next.remote.ip() != known.remote.ip() && self.party_of(side).is_some_and(is_foreign) {
+            return known;
+        }
+        next
     }
 
     /// The flow for the response to a side's request that arrived on `flow`.

@@ -30,6 +30,9 @@ impl Call {
         for party in self.recorded_parties() {
             self.begin_services().start(&party);
         }
+        for party in services::obliged(&self.cx).into_iter().flatten() {
+            self.begin_services().start(&party);
+        }
     }
 
     fn recorded_parties(&self) -> Vec<Party> {

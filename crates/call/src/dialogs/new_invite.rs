@@ -37,6 +37,7 @@ pub(crate) fn write(
     // Carriers are inside the trust domain (RFC 3325 §7); customers are not.
     let is_carrier = matches!(party, Party::Gateway { .. });
     let own = resources.replaced_caller(&admit.plan.called, party, forwarded.as_deref(), &admit.caller);
+    let own = own.or_else(|| caller_outside(identity, &admit.caller, leg));
     let caller = own.as_ref().unwrap_or(&admit.caller);
     let shown = callee.map(|settings| (settings, Shown::to(settings, admit, caller, is_carrier)));
     let category =
@@ -74,6 +75,18 @@ pub(crate) fn write(
     }
     finish(&mut writer, invite, offer, true);
     header_rules::sent(callee, out, &|key| new.placeholder(key)).into()
+}
+
+/// The replacement of a foreign caller ID, if the tenant has named an address that is not its own alone.
+fn caller_outside(identity: &Identity, caller: &Caller, leg: &Outgoing<'_>) -> Option<Caller> {
+    let trunk = identity.resources().trunks.get(caller.restricted_to.as_ref()?)?;
+    if leg.target.restricted.is_none()
+        || identity.context().ownership(&leg.target.party).is_exclusive(leg.flow.remote)
+    {
+        return None;
+    }
+    let number = identity.resources().default_caller_id(trunk).into_owned();
+    Some(Caller { number, display: None, restricted_to: None, ..caller.clone() })
 }
 
 /// The inputs of one INVITE.

@@ -72,6 +72,11 @@ fn is_anchored(party: &Party, plan: &Plan, resources: &Resources) -> bool {
     if parties().any(|party| settings(resources, party).is_some_and(|it| it.recording.is_on())) {
         return true;
     }
+    // A required recording covers the calls that a number forwards.
+    let called = resources.number(&plan.called).and_then(|it| resources.trunk_of(it));
+    if called.is_some_and(|it| it.recording.required && it.recording.is_on()) {
+        return true;
+    }
     let anchors = |party: &Party| {
         // Without the relay, a far side that moves its media would need a re-INVITE.
         let stays = |media: &Media| party.trunk().is_some() && media.reinvite == Reinvite::Failover;

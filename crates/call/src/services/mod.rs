@@ -152,6 +152,17 @@ pub(crate) fn records(cx: &Scope, party: &Party) -> bool {
         && cx.context().bindings.has_numbered_fields()
 }
 
+/// The trunks that must record a call even if neither leg is theirs: that of the called number, which may be forwarded, and
+/// the one for which the API has placed it.
+pub(crate) fn obliged(cx: &Scope) -> [Option<Party>; 2] {
+    let called = cx.resources().number(cx.number(Side::Egress)).and_then(|it| it.trunk.as_ref());
+    let placing = cx.caller().trunk().filter(|_| cx.is_placed());
+    [called, placing].map(|name| {
+        let trunk = cx.resources().trunks.get(name?).filter(|it| it.recording.required)?;
+        Some(Party::Trunk { name: trunk.name.clone(), account: None }).filter(|it| records(cx, it))
+    })
+}
+
 /// The services with the parts of the call that they use.
 pub(crate) struct Serving<'a> {
     pub state: &'a mut Services,
@@ -178,8 +189,14 @@ impl Serving<'_> {
         if *file != RecordingFormat::Off {
             self.record_to_file(*file, tenant.as_ref(), is_required);
         }
-        for uris in siprec.chunks(if *siprec_mode == SiprecMode::All { 1 } else { usize::MAX }) {
-            self.add_recorder(party.name(), uris, (is_required, *siprec_srtp));
+        // A tenant's recorder does not stand in for one that the provider requires.
+        let has_providers = is_required && siprec.iter().any(|it| !it.is_restricted);
+        let (added, main): (Vec<_>, Vec<_>) =
+            siprec.iter().cloned().partition(|it| has_providers && it.is_restricted);
+        for (list, is_required) in [(main, is_required), (added, false)] {
+            for uris in list.chunks(if *siprec_mode == SiprecMode::All { 1 } else { usize::MAX }) {
+                self.add_recorder(party.name(), uris, (is_required, *siprec_srtp));
+            }
         }
     }
 
@@ -406,7 +423,12 @@ impl Serving<'_> {
             self.state.note(format!("siprec-failed:{why}"));
             self.add_recorder(&leg.party, &leg.fallbacks, (leg.is_required, leg.wants_srtp));
             if leg.is_required
-                && !self.state.recorders.iter().filter_map(Recorder::leg).any(|it| it.party == leg.party)
+                && !self
+                    .state
+                    .recorders
+                    .iter()
+                    .filter_map(Recorder::leg)
+                    .any(|it| it.party == leg.party && it.is_required)
             {
                 self.state.lost = Some("recording.required: no recorder takes the call");
             }

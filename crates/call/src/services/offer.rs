@@ -3,6 +3,8 @@
 use env::{ForkTrack, RelayRemote, SrtpKey, SrtpSuite};
 use record::{Flow, RecorderLeg, ServiceRecord, Side};
 use sdp::{Crypto, Session};
+use std::net::SocketAddr;
+use trunk::{Barred, Party};
 
 use super::metadata;
 use crate::base::identity::Identity;
@@ -108,10 +110,10 @@ impl Offer<'_> {
                 continue;
             };
             let key = key(identity, leg, flow, side);
-            let is_reachable = |ip| !leg.uri.is_restricted || identity.context().bindings.may_reach(ip);
+            let is_reachable = |at| barred(identity, leg, at).is_none();
             if (key.is_some() && !media.is_sdes())
-                || !is_reachable(endpoint.rtp.ip())
-                || !is_reachable(endpoint.rtcp.ip())
+                || !is_reachable(endpoint.rtp)
+                || !is_reachable(endpoint.rtcp)
             {
                 return None;
             }
@@ -128,6 +130,20 @@ impl Offer<'_> {
         };
         session.media().iter().any(is_usable).then_some(tracks)
     }
+}
+
+/// Why a recorder that a tenant has set may not be at an address.
+pub(super) fn barred(identity: &Identity, leg: &RecorderLeg, at: SocketAddr) -> Option<Barred> {
+    if !leg.uri.is_restricted {
+        return None;
+    }
+    let name = leg.party.clone();
+    // A trunk and a gateway may have the same name.
+    let party = match identity.resources().trunks.get(&name) {
+        Some(trunk) if trunk.recording.siprec.contains(&leg.uri) => Party::Trunk { name, account: None },
+        _ => Party::Gateway { name },
+    };
+    identity.context().check_owner(&party, at).err()
 }
 
 /// Our key for a track, which is none of the call's own (RFC 7866 §12.2). Keys travel under TLS only.

@@ -13,7 +13,7 @@ use sip::{Message, Method, OwnedMessage};
 use transaction::{ClientInput, Output as Tx};
 use trunk::{Hop, Host, Transport};
 
-use super::offer::Offer;
+use super::offer::{Offer, barred};
 use super::recorder_requests::{Client, Requests};
 use crate::base::io::{Output, RelayChange};
 use crate::base::scope::Scope;
@@ -143,18 +143,14 @@ impl Recorder {
         match &mut self.state {
             State::Locating(until) if now >= *until => return Err("unreachable"),
             State::Inviting(hops, until) if now >= *until || self.request.is_none() => {
-                let is_allowed = |hop: &Hop| {
-                    !self.leg.uri.is_restricted || cx.context().bindings.may_reach(hop.address.ip())
-                };
+                let refusal = |hop: &Hop| barred(cx, &self.leg, hop.address);
                 let why = if self.request.is_some() {
                     "no-answer"
-                } else if hops.iter().all(is_allowed) {
-                    "unreachable"
                 } else {
-                    "private-address"
+                    hops.iter().find_map(refusal).map_or("unreachable", trunk::Barred::word)
                 };
                 hops.retain(|hop| {
-                    is_allowed(hop) && cx.context().address(hop.transport, hop.address).is_some()
+                    refusal(hop).is_none() && cx.context().address(hop.transport, hop.address).is_some()
                 });
                 let Hop { transport, address: remote } = hops.drain(..hops.len().min(1)).next().ok_or(why)?;
                 let flow = Flow {

@@ -260,6 +260,18 @@ fn caller(
             Some((trunk, _)) if plan.emergency => {
                 Ok(DialPlan::new(resources, trunk).emergency_caller(&plan.called, received))
             }
+            // A caller ID that a tenant gives to the API is checked as towards a carrier, whatever it calls.
+            Some((trunk, _))
+                if arrival.flow.is_internal()
+                    && matches!(placing::second_target(message), Some((_, true))) =>
+            {
+                resources.caller_towards(
+                    trunk,
+                    received,
+                    &Party::Gateway { name: name.clone() },
+                    &*context.bindings,
+                )
+            }
             Some((trunk, first)) => {
                 resources.caller_towards(trunk, received, &first.party, &*context.bindings)
             }

@@ -97,10 +97,18 @@ impl Transferring<'_> {
             _ if far.is_none() => true,
             Some(TransferMode::Local) | None => true,
             Some(TransferMode::Pass) => false,
+            Some(TransferMode::Auto) if self.must_stay(side) => true,
             Some(TransferMode::Auto) => {
                 self.cx.party_of(side).is_some_and(pays) || !far.is_some_and(|it| it.access.serves("REFER"))
             }
         }
+    }
+
+    /// Whether passing on a side's REFER would end a required recording, or make another tenant's PBX place a call.
+    fn must_stay(&self, side: Side) -> bool {
+        let tenant = |side| self.cx.resources().trunks.get(self.cx.party_of(side)?.trunk()?)?.tenant.as_ref();
+        self.cx.settings(side).is_some_and(|it| it.recording.required)
+            || tenant(side).zip(tenant(side.other())).is_some_and(|(own, far)| own != far)
     }
 
     fn destination(&self, side: Side, refer: &Message<'_>) -> Result<Destination, Answer> {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use machine::museum::planted;
 use record::{CallId, Challenged, Flow};
 use sip::{Contact, Message, Method, Name, NameAddr, Uri, Writer, push_number};
-use trunk::{Host, SipTarget, Transport};
+use trunk::{SipTarget, Transport};
 
 use crate::wire::challenge::{self, ChallengedRequest};
 use crate::wire::context::Context;
@@ -188,15 +188,6 @@ fn transport_parameter(transport: Transport) -> &'static [u8] {
         Transport::Udp => b"",
         Transport::Tcp => b";transport=tcp",
         Transport::Tls => b";transport=tls",
-    }
-}
-
-/// The socket address of a target whose host is an IP address.
-pub fn address(target: &SipTarget) -> Option<SocketAddr> {
-    let port = target.port.unwrap_or(target.transport().default_port());
-    match &target.host {
-        Host::Ip(ip) => Some(SocketAddr::new(*ip, port)),
-        Host::Name(_) => None,
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use record::{Epoch, HomeId};
 use siphasher::sip128::{Hasher128, SipHasher24};
 use trunk::settings::Settings;
-use trunk::{Bindings, Hop, Ours, Party, Resources, Transport, Trunk};
+use trunk::{Barred, Bindings, Hop, Ours, Ownership, Party, Resources, Transport, Trunk};
 
 use crate::wire::interface::Interface;
 
@@ -57,6 +57,27 @@ impl Context {
     pub(crate) fn is_reserved(&self, trunk: &Trunk, hop: Hop) -> bool {
         self.has_socket(hop.transport, hop.address)
             || self.resources.gate().is_carrier_address(trunk, hop.address.ip())
+    }
+
+    /// The owners of addresses, as seen for a party.
+    pub fn ownership<'a>(&'a self, party: &'a Party) -> Ownership<'a> {
+        Ownership::of(&self.resources, &*self.bindings, party)
+    }
+
+    /// Checks a resolved address that the tenant of a party has named.
+    ///
+    /// # Errors
+    /// Nothing may be sent there for that tenant.
+    pub fn check_owner(&self, party: &Party, at: SocketAddr) -> Result<(), Barred> {
+        let ip = at.ip().to_canonical();
+        let is_advertised = |it: &Interface| it.advertise.as_ref().is_some_and(|it| it.parse() == Ok(ip));
+        let is_ours = |own: &SocketAddr| {
+            own.port() == at.port() && (own.ip() == ip || self.interfaces.iter().any(is_advertised))
+        };
+        if self.addresses.iter().any(|(_, own)| is_ours(own)) {
+            return Err(Barred::Cluster);
+        }
+        self.ownership(party).check(at)
     }
 
     /// The reason why this home cannot serve a party: it has no address in the region that the party's customers allow

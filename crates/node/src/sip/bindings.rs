@@ -10,9 +10,10 @@ use call::HomeId;
 use cluster::{Binding, Cluster};
 use env::Clock;
 use machine::Instant;
-use trunk::{Bindings, Host, Name, Registered, Registration, SipTarget, Transport};
+use trunk::{Bindings, Claims, Host, Name, Registered, Registration, SipTarget, Transport};
 
 use crate::lock;
+use crate::sip::target_names::TargetNames;
 use crate::site::Site;
 use crate::site::home_ports::HomePorts;
 
@@ -28,6 +29,7 @@ pub(crate) struct Located {
     pub(crate) network: Arc<dyn env::Network>,
     pub(crate) relay: Arc<dyn env::Relay>,
     pub(crate) ports: Arc<HomePorts>,
+    pub(crate) target_names: Arc<TargetNames>,
     pub(crate) tenant_networks: Vec<ipnet::IpNet>,
     /// While a hook moves the home's addresses: how long its calls wait for them.
     pub(crate) awaited: Arc<Mutex<Option<Duration>>>,
@@ -69,7 +71,7 @@ impl Bindings for Located {
     }
 
     fn is_down(&self, target: &SipTarget) -> bool {
-        let rests = || call::client_request::address(target).is_some_and(|at| self.resting.has(at));
+        let rests = || target.address().is_some_and(|at| self.resting.has(at));
         self.cluster.read(|state| state.down(target).is_some()) || rests()
     }
 
@@ -127,6 +129,26 @@ impl Bindings for Located {
 
     fn may_reach(&self, address: IpAddr) -> bool {
         trunk::may_reach(address, &self.tenant_networks)
+    }
+
+    fn registered_sources(&self) -> Claims {
+        self.cluster.read(|state| state.registered_sources().clone())
+    }
+
+    fn resolved_targets(&self) -> Claims {
+        self.target_names.claims()
+    }
+
+    fn is_cluster_address(&self, address: IpAddr) -> bool {
+        let is_floating = self.cluster.read(|state| {
+            state.homes().filter_map(|(_, home)| home.floating()).any(|it| it.address == address)
+        });
+        is_floating
+            || self.cluster.status().members.iter().any(|it| it.at.is_some_and(|at| at.ip() == address))
+    }
+
+    fn restricts_targets(&self) -> bool {
+        self.cluster.read(|state| state.version().restricts_targets())
     }
 
     fn is_open(&self, connection: u64) -> bool {

@@ -93,7 +93,7 @@ impl Locator {
     /// The flows from a home to the hosts of a target.
     pub(crate) async fn flows_to(&self, home: &Home, target: &SipTarget) -> Vec<Flow> {
         let context = home.context();
-        let found = match (call::client_request::address(target), target.wanted()) {
+        let found = match (target.address(), target.wanted()) {
             (Some(address), _) => vec![Hop { transport: target.transport(), address }],
             // A fixed order for each target, so that an index selects the same host again.
             (None, Some(wanted)) => self.hosts(&context, wanted, 0).await,

@@ -11,4 +11,5 @@ pub(crate) mod outlet;
 pub(crate) mod response_cache;
 pub(crate) mod source_names;
 pub(crate) mod stateless;
+pub(crate) mod target_names;
 pub(crate) mod transport_layer;

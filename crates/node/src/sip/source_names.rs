@@ -13,6 +13,7 @@ use trunk::{Hosts, Question, Resources, Transport, Wanted};
 
 use crate::lock;
 use crate::sip::locator::Locator;
+use crate::sip::target_names::TargetNames;
 use crate::site::Site;
 use crate::site::home::Homes;
 
@@ -53,16 +54,20 @@ pub(crate) struct SourceNames {
     homes: Arc<Homes>,
     locator: Arc<Locator>,
     resolved: Mutex<ResolvedNames>,
+    /// The names in trunks' targets, which admit no source.
+    pub(crate) targets: Arc<TargetNames>,
 }
 
 impl SourceNames {
     /// Creates it with no names resolved.
     pub(crate) fn new(site: Arc<Site>, homes: Arc<Homes>, locator: Arc<Locator>) -> SourceNames {
-        SourceNames { site, homes, locator, resolved: Mutex::default() }
+        let targets = Arc::new(TargetNames::new(site.clone()));
+        SourceNames { site, homes, locator, resolved: Mutex::default(), targets }
     }
 
     /// Resolves the names again when the resources have changed, and periodically. The DNS cache enforces the TTLs.
     pub(crate) fn tend(self: &Arc<SourceNames>) {
+        self.targets.tend();
         let resources = self.site.cluster.resources();
         if !lock(&self.resolved).begin(self.site.now(), resources.version) {
             return;
@@ -90,7 +95,7 @@ impl SourceNames {
     }
 
     /// All addresses of a name: its own, and those of the servers that serve it (RFC 3263 §4).
-    async fn addresses_of(&self, name: &str) -> Vec<IpAddr> {
+    pub(crate) async fn addresses_of(&self, name: &str) -> Vec<IpAddr> {
         let question = Question { name: name.to_owned(), kind: RecordKind::Address };
         let mut found = self.locator.ask_dns(question).await.1.addresses;
         let wanted = Wanted { host: name.to_owned(), port: None, transport: None, secure: false };

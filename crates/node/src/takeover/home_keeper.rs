@@ -317,6 +317,7 @@ impl HomeKeeper {
                 resting: self.calls.common.resting.clone(),
                 network: self.site.world.network.clone(),
                 relay: self.site.world.relay.clone(),
+                target_names: self.source_names.targets.clone(),
                 tenant_networks: self.site.config.tenant_networks.clone(),
                 ports,
                 awaited,

@@ -41,15 +41,26 @@ impl Owners {
         }
     }
 
-    /// The first party that names the target and has probing enabled: gateways before trunks, then by name.
-    pub(super) fn of(&self, target: &SipTarget) -> Option<&PartyId> {
+    /// The first party that names the target and has probing enabled: gateways before trunks, then by name. A trunk whose
+    /// tenant has named it comes last, since it may be barred from the address.
+    pub(super) fn of(&self, target: &SipTarget, resources: &Resources) -> Option<&PartyId> {
         let (gateways, trunks, _) = &self.indexed;
         let first = (target.clone(), PartyId::Gateway(Name::least()), None);
         let references = self.references.range(first..).take_while(|(it, ..)| it == target);
-        references.map(|(_, party, _)| party).find(|party| match party {
+        let probing = references.map(|(_, party, _)| party).filter(|party| match party {
             PartyId::Gateway(name) => gateways.get(name).is_some_and(|it| !it.probe.interval.is_zero()),
             PartyId::Trunk(name) => trunks.get(name).is_some_and(|it| !it.probe.interval.is_zero()),
-        })
+        });
+        let mut restricted = None;
+        for party in probing {
+            match party {
+                PartyId::Trunk(name) if !resources.is_provider_peer(name, target) => {
+                    restricted = restricted.or(Some(party))
+                }
+                _ => return Some(party),
+            }
+        }
+        restricted
     }
 
     /// Applies the difference between two versions of a table. Returns the number of changed rows.

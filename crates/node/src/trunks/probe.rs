@@ -151,9 +151,9 @@ async fn send(services: &Services, party: &trunk::Party, watched: &Watched, time
         .filter(|home| cluster.may_send() && !home.awaits_address());
     let Some(home) = home else { return Input::Unsaid };
     match services.options(&home, Some(party), &watched.target, timeouts).await {
-        Some(status) => Input::Answered(status),
-        None if cluster.may_send() => Input::Silent,
-        // A request that was held back for lack of a lease is no failure of the target.
-        None => Input::Unsaid,
+        Ok(Some(status)) => Input::Answered(status),
+        Ok(None) if cluster.may_send() => Input::Silent,
+        // A request that was held back for lack of a lease, or because of its address, is no failure of the target.
+        Ok(None) | Err(_) => Input::Unsaid,
     }
 }

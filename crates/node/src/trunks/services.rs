@@ -10,7 +10,7 @@ use call::{CallId, Flow};
 use cluster::{Command, Outcome, RegistrationStep, RegistrationUpdate};
 use machine::Instant;
 use sip::OwnedMessage;
-use trunk::{Hop, Party, SipTarget};
+use trunk::{Barred, Hop, Party, SipTarget};
 
 use super::placement::AccountHome;
 use crate::lock;
@@ -38,11 +38,32 @@ pub struct Examined {
     pub hosts: Vec<SocketAddr>,
     /// The status of its response to OPTIONS; `None` without a response.
     pub status: Option<u16>,
+    /// Why it was sent nothing, if its tenant may not name its addresses.
+    pub barred: Option<Barred>,
 }
 
 /// A flow from the address that serves a party.
 fn towards(context: &call::Context, party: &Party, flow: Flow) -> Flow {
     Flow { local: context.address_towards(party, flow.transport, flow.remote).unwrap_or(flow.local), ..flow }
+}
+
+/// Removes the hosts that the tenant of a trunk may not name. Fails if that leaves none.
+fn screen(
+    context: &call::Context,
+    party: &Party,
+    target: &SipTarget,
+    flows: &mut Vec<Flow>,
+) -> Result<(), Barred> {
+    let is_providers = party.trunk().is_none_or(|trunk| context.resources.is_provider_peer(trunk, target));
+    if is_providers || !context.ownership(party).has_tenant() {
+        return Ok(());
+    }
+    let mut checked = Ok(());
+    flows.retain(|flow| {
+        checked = context.check_owner(party, flow.remote);
+        checked.is_ok()
+    });
+    if flows.is_empty() { checked } else { Ok(()) }
 }
 
 impl Services {
@@ -120,16 +141,20 @@ impl Services {
     }
 
     /// Resolves a target and sends it OPTIONS now, whichever node probes it.
-    pub(super) async fn examine(&self, target: &SipTarget) -> Examined {
+    pub(super) async fn examine(&self, target: &SipTarget, party: Option<&Party>) -> Examined {
         let Some(home) = self.homes.all().into_iter().next() else { return Examined::default() };
         let context = home.context();
         let flows = self.locator.flows_to(&home, context.resources.proxy_to(target).unwrap_or(target)).await;
         let status = tokio::select! {
             biased;
-            status = self.options(&home, None, target, 0) => status,
-            () = self.site.sleep(EXAMINE_TIMEOUT) => None,
+            status = self.options(&home, party, target, 0) => status,
+            () = self.site.sleep(EXAMINE_TIMEOUT) => Ok(None),
         };
-        Examined { hosts: flows.iter().map(|flow| flow.remote).collect(), status }
+        Examined {
+            hosts: flows.iter().map(|flow| flow.remote).collect(),
+            status: status.unwrap_or_default(),
+            barred: status.err(),
+        }
     }
 
     /// Sends OPTIONS to a target and returns the status of the response. Each timeout so far selects the next host.
@@ -139,10 +164,13 @@ impl Services {
         party: Option<&Party>,
         target: &SipTarget,
         timeouts: usize,
-    ) -> Option<u16> {
+    ) -> Result<Option<u16>, Barred> {
         let context = home.context();
         let proxy = context.resources.proxy_to(target);
         let mut flows = self.locator.flows_to(home, proxy.unwrap_or(target)).await;
+        if let Some(party) = party {
+            screen(&context, party, target, &mut flows)?;
+        }
         let registered = self.site.cluster.read(|state| {
             let (_, way) = state.way_to(home.id, |it| it.peer() == *target)?;
             let hop = Hop { transport: way.transport, address: way.address };
@@ -155,14 +183,14 @@ impl Services {
             route
         });
         let route = proxy.map(|proxy| proxy.route_before(&route)).unwrap_or(route);
-        let flow = flows.get(timeouts % flows.len().max(1)).copied()?;
+        let Some(flow) = flows.get(timeouts % flows.len().max(1)).copied() else { return Ok(None) };
         let flow = party.map_or(flow, |party| towards(&context, party, flow));
         let id = self.site.chance.name();
         // Each OPTIONS has its own Call-ID (RFC 3261 §11.1).
         let request =
             ClientRequest { context: &context, id, flow, target, series: id, cseq: 1 }.options(&route);
         add(&self.site.metrics.probes);
-        self.send(id, flow, request).await?.view().status()
+        Ok(self.send(id, flow, request).await.and_then(|it| it.view().status()))
     }
 }
 

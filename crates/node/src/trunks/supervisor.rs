@@ -104,8 +104,8 @@ impl Trunks {
     }
 
     /// Resolves a target and sends it OPTIONS now, whichever node probes it.
-    pub(crate) async fn examine(&self, target: &SipTarget) -> Examined {
-        self.services.examine(target).await
+    pub(crate) async fn examine(&self, target: &SipTarget, party: Option<&trunk::Party>) -> Examined {
+        self.services.examine(target, party).await
     }
 
     /// The actor of a party, if it has one.
@@ -167,7 +167,7 @@ fn by_owner(
     let mut grouped: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for watched in targets {
         let account = || Some(PartyId::Trunk((*registered.get(&watched.target)?).clone()));
-        if let Some(party) = owners.of(&watched.target).cloned().or_else(account) {
+        if let Some(party) = owners.of(&watched.target, state.resources()).cloned().or_else(account) {
             grouped.entry(party).or_insert_with(|| Vec::with_capacity(1)).push(watched);
         }
     }

@@ -112,6 +112,11 @@ impl Blocklists {
         }
     }
 
+    /// Whether a caller is on the global list, or on that of a tenant.
+    pub fn blocks_caller(&self, tenant: &Name, caller: &Caller) -> bool {
+        [&caller.number, &caller.asserted].iter().any(|it| self.blocks(ListKind::Callers, Some(tenant), it))
+    }
+
     /// Rejects a destination that is on the global list, or on that of the tenant that calls it.
     pub(crate) fn check_destination(&self, tenant: Option<&Name>, called: &Called) -> Result<(), Reject> {
         match called.forms().any(|form| self.blocks(ListKind::Destinations, tenant, form)) {

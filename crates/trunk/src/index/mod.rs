@@ -6,6 +6,7 @@ mod links;
 mod probes;
 mod ranges;
 mod sources;
+mod targets;
 mod tls_identities;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use crate::suspension::Suspended;
 pub(crate) use ranges::span;
 pub use sources::Hosts;
 pub(crate) use sources::{Admitted, Candidate, Found};
+pub use targets::TrunkTargets;
 pub use tls_identities::TlsIdentities;
 
 /// Look-up tables over one version of the resources.
@@ -32,6 +34,7 @@ pub(crate) struct Index {
     pub(crate) links: links::Links,
     pub(crate) probes: probes::Probes,
     pub(crate) ranges: ranges::Ranges,
+    pub(crate) targets: targets::Targets,
     pub(crate) suspended: Suspended,
     pub(crate) tls_identities: TlsIdentities,
     /// The gateways for numbers that are not ours. Absent after a change to a gateway, route or tariff until it is rebuilt.
@@ -69,6 +72,7 @@ impl Index {
     /// Adds a resource that has been put into its table.
     pub(crate) fn add(&mut self, resource: &Resource, parties: Parties<'_>) {
         self.links.add(resource);
+        self.targets.change(resource, true);
         self.suspended.add(resource);
         if let Some(country) = country_of(resource) {
             *self.countries.entry(country.clone()).or_default() += 1;
@@ -100,6 +104,7 @@ impl Index {
     /// Removes a resource that is still in its table.
     pub(crate) fn remove(&mut self, resource: &Resource, parties: Parties<'_>) {
         self.links.remove(resource);
+        self.targets.change(resource, false);
         self.suspended.remove(resource);
         if let Some(country) = country_of(resource)
             && let Some(count @ 2..) = self.countries.remove(country)

@@ -41,7 +41,7 @@ pub(crate) struct Sources {
 type Place = Option<IpNet>;
 
 /// The settings that determine which requests a trunk admits, rejects or challenges before the user name is known.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Likeness {
     ipv6: bool,
     transports: Vec<Transport>,
@@ -191,6 +191,23 @@ impl Sources {
     /// addresses names none.
     pub(crate) fn gateways_at(&self, ip: IpAddr) -> impl Iterator<Item = (&Gateway, u8)> {
         self.at(ip).filter_map(|(candidate, length)| Some((candidate.gateway()?, length)))
+    }
+
+    /// Every trunk that has a network with this address, with the length of that network. A trunk may come twice. A network of
+    /// all addresses names none.
+    pub(crate) fn trunks_at(&self, ip: IpAddr) -> impl Iterator<Item = (&Trunk, u8)> {
+        let lengths =
+            self.lengths.keys().filter(move |(is_v6, length)| *is_v6 == ip.is_ipv6() && length.0 > 0);
+        let networks = lengths.filter_map(move |(_, length)| Some(IpNet::new(ip, length.0).ok()?.trunc()));
+        networks.filter_map(|it| Some((it, self.listed.get(&Some(it))?))).flat_map(|(network, listed)| {
+            let listed = listed.iter().filter_map(|it| match it {
+                Candidate::Trunk(trunk) => Some(trunk),
+                Candidate::Gateway(_) => None,
+            });
+            let alike = self.alike.range((Some(network), Arc::<Likeness>::default(), Name::least())..);
+            let alike = alike.take_while(move |((place, ..), _)| *place == Some(network));
+            listed.chain(alike.map(|(_, trunk)| trunk)).map(move |trunk| (&**trunk, network.prefix_len()))
+        })
     }
 
     /// The length of the longest network with this address that a trunk of a tenant has; 0 without one.

@@ -101,7 +101,8 @@ settings! {
     /// Call transfer by REFER, which is off unless `access.methods` has it: [transfer](../calls/transfer.md).
     Transfer {
         /// `local`: Banyan calls the target and joins the legs. `pass`: the REFER goes to the other party. `auto`: `local` if
-        /// the sender has a tariff or credit, or the other party's `access.methods` lacks REFER; else `pass`.
+        /// the sender has a tariff, credit or `recording.required`, or if the other party is another tenant's trunk or its
+        /// `access.methods` lacks REFER; else `pass`.
         1 mode: TransferMode = TransferMode::Auto, OneOf, since 14;
     }
 }

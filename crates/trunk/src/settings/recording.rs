@@ -25,6 +25,18 @@ impl Recording {
     pub fn is_on(&self) -> bool {
         !self.siprec.is_empty() || self.file != RecordingFormat::Off
     }
+
+    /// Whether `new` records less than the provider requires by these settings.
+    pub fn is_undone_by(&self, new: &Recording) -> bool {
+        if !self.required || !self.is_on() {
+            return false;
+        }
+        let providers: Vec<_> =
+            self.siprec.iter().filter(|it| !it.is_restricted).map(|it| &it.target).collect();
+        let kept: Vec<_> =
+            new.siprec.iter().map(|it| &it.target).filter(|it| providers.contains(it)).collect();
+        !new.is_on() || kept != providers || (providers.len() > 1 && new.siprec_mode != self.siprec_mode)
+    }
 }
 
 words! {

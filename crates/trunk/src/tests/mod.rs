@@ -8,6 +8,7 @@ mod identity;
 mod index;
 mod number_blocks;
 mod numbers;
+mod ownership;
 mod resources;
 mod routing;
 mod schedules;

@@ -4,6 +4,7 @@ mod asking;
 mod failover;
 mod host_failover;
 pub(crate) mod hunt;
+mod screening;
 
 use crate::media::transcoding::is_listed;
 use crate::wire::description::description;
@@ -302,6 +303,9 @@ impl Dialer {
             outgrown: None,
             end: End::Open,
         });
+        if rings.is_none() && screening::blocks_caller(cx.resources(), &self.admit, chosen) {
+            return Some(Dialled::Refuse(reject::policy(&trunk::Reject::BlockedCaller)));
+        }
         if let Some(url) = chosen.lookup() {
             return self.ask(cx, url);
         }
@@ -347,20 +351,12 @@ impl Dialer {
         mut hops: SmallVec<[Hop; 1]>,
         hosts: HostFailover,
     ) -> Option<Dialled> {
-        let (target, context) = (self.target()?, cx.context());
-        // A forwarded call goes where any call of its trunk would; a redirected one wherever a trusted name leads.
-        if target.redirected.as_ref().is_some_and(|it| !it.reauthorized) {
-            let mut redirect = settings(&context.resources, &target.party).map(|settings| &settings.redirect);
-            if planted("redirect-trusted-by-name") {
-                redirect = None;
-            }
-            hops.retain(|hop| redirect.is_none_or(|redirect| !redirect.is_denied(hop.address.ip())));
-        } else if let Some(trunk) = target.party.trunk().and_then(|name| context.resources.trunks.get(name))
-            && is_named_by_customer(target, trunk, &context.resources)
-        {
-            hops.retain(|hop| !context.is_reserved(trunk, *hop));
+        let barred = screening::screen_hosts(cx.context(), self.target()?, &mut hops);
+        if let Some(barred) = barred {
+            cx.note(&format!("target-refused:{}", barred.word()));
         }
-        let leads_nowhere = hops.is_empty();
+        let context = cx.context();
+        let leads_nowhere = hops.is_empty() && barred.is_none();
         hops.retain(|hop| context.address(hop.transport, hop.address).is_some());
         // Hosts under Retry-After go last. The order stays fixed while the call is at this target.
         if hosts.passed == 0 {
@@ -606,19 +602,6 @@ fn await_progress(cx: &mut Scope, status: u16, is_first: bool) {
     match cx.settings(Side::Egress).and_then(|it| it.timers.progress).filter(|_| status == 100) {
         Some(progress) => cx.set_timer(CallTimer::NoResponse, progress),
         None => cx.timers().clear(CallTimer::NoResponse),
-    }
-}
-
-/// Whether the customer alone decides to which address a target leads: by DNS, or by the Path of its REGISTER.
-fn is_named_by_customer(target: &Target, trunk: &trunk::Trunk, resources: &trunk::Resources) -> bool {
-    match &target.registered {
-        Some(registered) => target.host.ip().is_none() || !registered.route.is_empty(),
-        // Only the provider can name a gateway itself.
-        None => {
-            trunk.tenant.is_some()
-                && target.host.ip().is_none()
-                && !resources.gate().names_gateway(trunk, &target.host, 0)
-        }
     }
 }
 
