@@ -32,8 +32,7 @@ pub fn emergency_problem(resources: &Resources, trunk: &Trunk) -> Option<(String
     if numbers.is_empty() {
         return None;
     }
-    let message =
-        format!("emergency calls of trunk `{}` to {} reach no carrier", trunk.name, numbers.join(", "));
+    let message = format!("trunk `{}` can't make emergency calls to {}", trunk.name, numbers.join(", "));
     let mut hint = "add [emergency] with these `numbers` and its `gateways`".to_owned();
     if let Some(plan) = dial_plan.national_plan() {
         let with_country = Trunk { country: Some(plan.country.to_owned()), ..trunk.clone() };

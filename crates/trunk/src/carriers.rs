@@ -269,9 +269,9 @@ impl<T> Prefixes<T> {
     /// The entries that match any form of the called number, the most specific first.
     fn matches(&self, routed: Routed<'_>) -> SmallVec<[Match<'_, T>; 4]> {
         let Rated { to, canonical, .. } = routed.call;
-        let in_country = routed.country.map(|plan| format!("+{}{}", plan.code, canonical.unwrap_or(to)));
+
         let mut found = SmallVec::<[Match<'_, T>; 4]>::new();
-        for number in [Some(to), canonical, in_country.as_deref()].into_iter().flatten() {
+        for number in std::iter::once(to).chain(canonical) {
             for length in 0..=self.bytes_max.min(number.len()) {
                 if let Some((prefix, value)) =
                     number.get(..length).and_then(|prefix| self.table.get_key_value(prefix))
@@ -279,6 +279,12 @@ impl<T> Prefixes<T> {
                     found.push(Match { prefix, digits_left: digits_after(prefix, number), value });
                 }
             }
+        }
+        // Only the whole country's entry counts: 112 is not a number in +491.
+        if let Some((prefix, value)) =
+            routed.country.and_then(|plan| self.table.get_key_value(&format!("+{}", plan.code)))
+        {
+            found.push(Match { prefix, digits_left: to.len(), value });
         }
         found.sort_by_key(|found| found.digits_left);
         found

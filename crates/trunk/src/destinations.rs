@@ -49,10 +49,13 @@ fn denies(prefix: &str, called: &Called) -> bool {
         // 988 is not a number in +98.
         return called.canonical().starts_with(prefix);
     }
+    if called.number.starts_with(prefix) {
+        return true;
+    }
     let prefix = prefix.strip_prefix('+').unwrap_or(prefix);
     // A service code may have the number inside: `*21*0031900…#`.
     let mut readings =
-        called.forms().flat_map(|form| form.split(['*', '#'])).flat_map(international_readings);
+        called.readings().flat_map(|form| form.split(['*', '#'])).flat_map(international_readings);
     readings.any(|digits| {
         digits.starts_with(prefix)
             || without_trunk_zero(digits).is_some_and(|digits| digits.starts_with(prefix))

@@ -58,10 +58,7 @@ impl<'a> Gate<'a> {
             Via::Gateway(gateway, _) => self.carried_by(gateway, call).into_iter().collect(),
             Via::Routes => self.carriers(trunk, called, routing),
         };
-        if !self.is_exempt(trunk, called, routing) {
-            self.check_price(trunk, call)?;
-            self.keep_profitable(trunk, call, &mut carriers)?;
-        }
+        self.check_prices(trunk, called, routing, &mut carriers)?;
         // The sort is stable: demoted gateways go last, in their order.
         carriers.sort_by_key(|it| {
             it.gateway.quality.is_on() && routing.bindings.demotion(&it.gateway.name).is_some()

@@ -3,7 +3,7 @@
 use crate::carriers::{COMPARED_MS, Carried};
 use crate::dial_plan::{Called, NumberKind};
 use crate::outgoing::Gate;
-use crate::rating::{Charged, Rated, Rating};
+use crate::rating::{Charged, Quote, Rated, Rating};
 use crate::reject::Reject;
 use crate::resource::{Gateway, Trunk};
 use crate::routing::Routing;
@@ -31,14 +31,43 @@ impl<'a> Gate<'a> {
             NumberKind::Emergency => true,
             NumberKind::Short { is_toll_free: true, .. } => {
                 let tariff = trunk.tariff.as_ref().and_then(|name| self.0.tariffs.get(name));
-                tariff.is_none_or(|tariff| tariff.rate(routing.leg(called)) == Charged::Unknown)
+                match tariff.map(|tariff| tariff.rate(routing.leg(called))) {
+                    // A country code without its plus, such as 98, is no rate for 988.
+                    Some(Charged::Blocked(rate) | Charged::By(Quote { rate, .. })) => rate.prefix.len() < 3,
+                    _ => true,
+                }
             }
             NumberKind::Short { .. } | NumberKind::Extension | NumberKind::Public => false,
         }
     }
 
+    /// Applies a trunk's price rules to a leg, and removes the gateways that they exclude.
+    pub(crate) fn check_prices(
+        self,
+        trunk: &Trunk,
+        called: &Called,
+        routing: Routing<'_>,
+        carriers: &mut Vec<Carried<'_>>,
+    ) -> Result<(), Reject> {
+        if trunk.tariff.is_none() || self.is_exempt(trunk, called, routing) {
+            return Ok(());
+        }
+        for reading in &called.suspected {
+            if let blocked @ Err(Reject::RateBlocked { .. }) = self.check_price(trunk, routing.rated(reading))
+            {
+                return blocked;
+            }
+        }
+        let (call, billed) = (routing.leg(called), routing.billed_leg(called));
+        self.check_price(trunk, call)?;
+        if billed != call {
+            self.check_price(trunk, billed)?;
+        }
+        self.keep_profitable(trunk, billed, carriers)
+    }
+
     /// Whether a trunk may make a call at the price that it has.
-    pub(crate) fn check_price(self, trunk: &Trunk, call: Rated<'_>) -> Result<(), Reject> {
+    fn check_price(self, trunk: &Trunk, call: Rated<'_>) -> Result<(), Reject> {
         let Some(tariff) = trunk.tariff.as_ref().and_then(|name| self.0.tariffs.get(name)) else {
             return Ok(());
         };
@@ -62,7 +91,7 @@ impl<'a> Gate<'a> {
     ///
     /// # Errors
     /// That has removed the last one.
-    pub(crate) fn keep_profitable(
+    fn keep_profitable(
         self,
         trunk: &Trunk,
         call: Rated<'_>,

@@ -130,13 +130,7 @@ impl Tariff {
     /// The rate that counts for a call.
     pub fn rate(&self, call: Rated<'_>) -> Charged<'_> {
         let incoming = call.direction == Direction::In;
-        let best = |number| {
-            let rate = self.rates.best(number, incoming, call.caller, call.at)?;
-            Some((digits_after(&rate.prefix, number), rate))
-        };
-        let candidates = std::iter::once(call.to).chain(call.canonical).filter_map(best);
-        let most_specific = candidates.min_by_key(|(rest, rate)| (*rest, !rate.blocked));
-        match most_specific.map(|(_, rate)| rate) {
+        match self.best(call, incoming) {
             Some(rate) if rate.blocked => Charged::Blocked(rate),
             Some(rate) => {
                 let by_state = rate.intrastate.or(rate.indeterminate).and_then(|_| {
@@ -151,6 +145,21 @@ impl Tariff {
             }
             None if incoming => Charged::Nobody,
             None => Charged::Unknown,
+        }
+    }
+
+    /// The more specific of the rates for the dialled and the canonical form. A block of the dialled form always counts.
+    fn best(&self, call: Rated<'_>, incoming: bool) -> Option<&Rate> {
+        let best = |number| self.rates.best(number, incoming, call.caller, call.at);
+        let Some(canonical) = call.canonical else { return best(call.to) };
+        let rank = |rate: &Rate, number| (digits_after(&rate.prefix, number), !rate.blocked);
+        match (best(call.to), best(canonical)) {
+            (Some(dialled), Some(other))
+                if !dialled.blocked && rank(other, canonical) < rank(dialled, call.to) =>
+            {
+                Some(other)
+            }
+            (dialled, other) => dialled.or(other),
         }
     }
 

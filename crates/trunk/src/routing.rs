@@ -68,7 +68,7 @@ impl Resources {
         // The redirect server chooses the number, so a carrier gets the call only if it has a price.
         let tariff = forwarder.tariff.as_ref().and_then(|name| self.tariffs.get(name));
         if let Some(tariff) = tariff
-            && tariff.rate(routing.leg(&called)) == Charged::Unknown
+            && tariff.rate(routing.billed_leg(&called)) == Charged::Unknown
             && !self.gate().is_exempt(forwarder, &called, routing)
         {
             plan.targets.retain(|target| target.party.trunk().is_some() || target.forwarded.is_some());
@@ -313,6 +313,16 @@ impl<'a> Routing<'a> {
         let to = self.lookups.routing_number(&called.number).unwrap_or(&called.number);
         let canonical = self.lookups.canonical_routing_number(&called.number).or(called.canonical.as_deref());
         Rated { canonical: canonical.filter(|canonical| *canonical != to), ..self.rated(to) }
+    }
+
+    /// The same as its CDR will be rated. While an older node is a member, no canonical number is stored.
+    pub(crate) fn billed_leg(self, called: &'a Called) -> Rated<'a> {
+        let call = self.leg(called);
+        if call.canonical.is_none() || self.bindings.has_ratings() {
+            call
+        } else {
+            Rated { canonical: None, ..call }
+        }
     }
 }
 

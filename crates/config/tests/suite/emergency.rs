@@ -15,7 +15,7 @@ fn warnings(trunk: &str, number: &str, rest: &str) -> Vec<String> {
 fn the_warning_names_the_numbers_of_the_trunks_country() {
     assert_eq!(
         warnings("", "+33142345678", ""),
-        ["f:2:8: warning: emergency calls of trunk `pbx` to 15, 17, 18 reach no carrier \
+        ["f:2:8: warning: trunk `pbx` can't make emergency calls to 15, 17, 18 \
           (set country = \"FR\", or add [emergency] with these `numbers` and its `gateways`)"]
     );
 }
@@ -30,6 +30,7 @@ fn it_comes_only_if_a_number_is_unreachable() {
         ("", NZ, "[emergency]\nnumbers = ['111']", 0),
         ("", NZ, "[emergency]\nnumbers = ['112']\ngateways = ['carrier']", 1),
         ("identity.number_format = '+e164'", NL, "", 0),
+        ("", "+4930123456", "[emergency]\nnumbers = ['112']", 1),
         ("", NL, "prefixes = ['+31']", 1),
         ("country = 'NL'", NL, "prefixes = ['+31']", 0),
         ("", NL, "tenant = 'other'\n[[tenant]]\nname = 'other'", 1),

@@ -119,7 +119,7 @@ impl Blocklists {
 
     /// Rejects a destination that is on the global list, or on that of the tenant that calls it.
     pub(crate) fn check_destination(&self, tenant: Option<&Name>, called: &Called) -> Result<(), Reject> {
-        match called.forms().any(|form| self.blocks(ListKind::Destinations, tenant, form)) {
+        match called.readings().any(|form| self.blocks(ListKind::Destinations, tenant, form)) {
             true => Err(Reject::BlockedDestination { called: called.number.clone() }),
             false => Ok(()),
         }

@@ -15,6 +15,10 @@ pub struct Called {
     pub canonical: Option<String>,
     /// Its class.
     pub kind: NumberKind,
+    /// What else it might reach, if it has no canonical form.
+    pub(crate) suspected: Vec<String>,
+    /// Whether it is a national number of the trunk's `country`, so that its digits are no international number.
+    pub(crate) is_national: bool,
 }
 
 /// The class of a called number.
@@ -36,6 +40,10 @@ pub enum NumberKind {
 }
 
 impl Called {
+    pub(super) const fn new(number: String, canonical: Option<String>, kind: NumberKind) -> Called {
+        Called { number, canonical, kind, suspected: Vec::new(), is_national: false }
+    }
+
     /// The canonical form, or the number as dialled if there is no other.
     pub fn canonical(&self) -> &str {
         self.canonical.as_deref().unwrap_or(&self.number)
@@ -46,12 +54,22 @@ impl Called {
         std::iter::once(self.number.as_str()).chain(self.canonical.as_deref())
     }
 
+    /// The forms that may be international numbers, with or without their plus.
+    fn international_forms(&self) -> impl Iterator<Item = &str> {
+        self.forms().skip(usize::from(self.is_national))
+    }
+
+    /// The forms that a rule which refuses calls must look at.
+    pub(crate) fn readings(&self) -> impl Iterator<Item = &str> {
+        self.international_forms().chain(self.suspected.iter().map(String::as_str))
+    }
+
     /// The DID of this cluster that is called, with the form that names it.
     pub fn hosted<'r>(&self, resources: &'r Resources) -> Option<(&'r Arc<Number>, &str)> {
         match self.kind {
             NumberKind::Emergency | NumberKind::Short { .. } => None,
             NumberKind::Extension | NumberKind::Public => {
-                self.forms().find_map(|form| Some((resources.number(form)?, form)))
+                self.international_forms().find_map(|form| Some((resources.number(form)?, form)))
             }
         }
     }

@@ -27,8 +27,7 @@ pub(super) fn without_service_codes(dialled: &str) -> &str {
     number.strip_suffix('#').unwrap_or(number)
 }
 
-/// Readings that give a number of a possible length come first. The others still count, since many networks ignore
-/// surplus digits, and those must not get a call past a blocked prefix.
+/// A number behind an international prefix may have any length, since many networks ignore surplus digits.
 fn international_digits(number: &str, plan: Option<&NationalPlan>) -> Option<String> {
     let behind = |prefix: &&str| {
         number.strip_prefix(prefix).filter(|rest| rest.starts_with(|c| matches!(c, '1'..='9')))
@@ -45,16 +44,26 @@ fn international_digits(number: &str, plan: Option<&NationalPlan>) -> Option<Str
     if let Some(digits) = own_prefixes.iter().chain(&USUAL_PREFIXES).find_map(behind) {
         return Some(digits.to_owned());
     }
-    if number.len() >= UNMARKED_DIGITS_MIN && has_possible_length(number, false) {
-        return Some(number.to_owned());
+    (number.len() >= UNMARKED_DIGITS_MIN && has_possible_length(number, false)).then(|| number.to_owned())
+}
+
+/// The international numbers that a carrier might reach by a number without a canonical form: a national number with
+/// surplus digits, or one behind a code that selects a carrier or a service. They may refuse a call, but never allow or price it.
+pub(super) fn suspected(dialled: &str, plan: Option<&NationalPlan>) -> Vec<String> {
+    let number = without_service_codes(dialled);
+    let mut readings = Vec::new();
+    if let Some(plan) = plan
+        && let Some(national) = plan.national_prefix.and_then(|prefix| number.strip_prefix(prefix))
+        && number.len() > UNMARKED_DIGITS_MIN
+    {
+        readings.push(format!("+{}{national}", plan.code));
     }
-    let plan = plan?;
-    let prefix = plan.national_prefix?;
-    // A local number may begin with any national prefix but 0.
-    if prefix != "0" && number.len() <= UNMARKED_DIGITS_MIN {
-        return None;
+    for rest in (1..=CODE_DIGITS_MAX).filter_map(|length| number.get(length..)) {
+        if rest.starts_with('0') && rest.len() >= UNMARKED_DIGITS_MIN {
+            readings.extend(international_digits(rest, plan).map(|digits| format!("+{digits}")));
+        }
     }
-    Some(format!("{}{}", plan.code, behind(&prefix)?))
+    readings
 }
 
 /// International digits without the 0 of `+31 020…`, which many carriers ignore; `None` if they have none.
@@ -73,3 +82,5 @@ const USUAL_PREFIXES: [&str; 3] = ["0011", "00", "011"];
 const CALLER_ID_CODES: [&str; 5] = ["#31#", "*31#", "*31*", "*67", "*82"];
 /// Fewer digits without a prefix are more likely a local number than an international one.
 const UNMARKED_DIGITS_MIN: usize = 10;
+/// The longest code before a number: North America selects a carrier by 101 and four digits.
+const CODE_DIGITS_MAX: usize = 7;

@@ -1,7 +1,7 @@
 //! Emergency numbers and service URNs (RFC 5031), and the gateways that carry them.
 
 use super::canonical::without_service_codes;
-use super::{DialPlan, NationalPlan};
+use super::{DialPlan, NationalPlan, NumberKind};
 use crate::carriers::{Reach, Routed};
 use crate::country::calling_code;
 use crate::dialled::Dialled;
@@ -13,6 +13,7 @@ use crate::outgoing::Via;
 use crate::resource::Gateway;
 use crate::resources::Resources;
 use crate::routing::{Routing, push_gateway};
+use crate::settings::NumberFormat;
 
 impl<'a> DialPlan<'a> {
     /// Whether a trunk's call to this user part or service URN is an emergency call.
@@ -30,15 +31,17 @@ impl<'a> DialPlan<'a> {
         std::iter::once(written).chain(stripped).any(|written| match Dialled::read(written) {
             Dialled::Number { digits, .. } => {
                 let national = resources.index.countries().flat_map(NationalPlan::emergency_numbers);
-                find(listed(resources), &digits).is_some() || find(national.chain(COMMON), &digits).is_some()
+                find(listed(resources), &digits).is_some()
+                    || find(national.chain(COMMON), &digits).is_some()
+                    || split_universal(&digits).is_some()
             }
             Dialled::Service(urn) => listed(resources).chain([SOS]).any(|service| is_service(&urn, service)),
             Dialled::Name(_) | Dialled::Nonsense => false,
         })
     }
 
-    /// The emergency numbers of the trunk's country whose calls would reach no gateway. Without a known country, 112
-    /// stands for them.
+    /// The emergency numbers of the trunk's country that are not recognised, or that no gateway carries. Without a known
+    /// country, 112 stands for them.
     pub fn unreachable_emergency_numbers(self) -> Vec<&'static str> {
         let mut numbers = match self.national_plan() {
             Some(plan) => plan.emergency_numbers().collect(),
@@ -51,7 +54,7 @@ impl<'a> DialPlan<'a> {
     fn reaches_gateway(self, number: &str) -> bool {
         let Ok(called) = self.dialled(number) else { return false };
         let leg = self.resources.gate().outgoing(self.trunk, &called, Via::Routes, Routing::drawn(0));
-        called.hosted(self.resources).is_none() && leg.is_ok_and(|targets| !targets.is_empty())
+        called.kind == NumberKind::Emergency && leg.is_ok_and(|targets| !targets.is_empty())
     }
 
     /// The number or service URN to send to the carrier; `None` if this is no emergency call.
@@ -78,12 +81,30 @@ impl<'a> DialPlan<'a> {
         if let Some(number) = country.and_then(|plan| find(plan.emergency_numbers(), digits)) {
             return Some(number);
         }
+        if let Some((prefix, number)) = split_universal(digits)
+            && self.dials_prefix(prefix)
+            && !self.has_extension(digits)
+        {
+            return Some(number);
+        }
         let is_configured = country.is_some() || listed(self.resources).next().is_some();
         let common = COMMON.into_iter().filter(|number| !is_configured || UNIVERSAL.contains(number));
         let number = find(common, digits)?;
         // With a country code before them, the others could be a short DID such as +4408.
         let is_certain = UNIVERSAL.contains(&number) || number == without_service_codes(digits);
         (is_certain && !self.has_extension(digits)).then_some(number)
+    }
+
+    /// Whether the trunk's PBX puts these digits before public numbers: 9 for an outside line, or a country code without its plus.
+    fn dials_prefix(self, digits: &str) -> bool {
+        let identity = &self.trunk.identity;
+        match digits {
+            "9" => identity.dial_prefixes.keys().any(|prefix| prefix.starts_with('9')),
+            code => {
+                identity.number_format == NumberFormat::E164
+                    && self.national_plan().is_some_and(|plan| plan.code == code)
+            }
+        }
     }
 
     /// The number that stands for `urn:service:sos`.
@@ -175,6 +196,14 @@ fn find<'n>(mut numbers: impl Iterator<Item = &'n str>, digits: &str) -> Option<
         Some(code) => code.len() + number.len() <= WITH_CODE_MAX && calling_code(code).is_some(),
         None => plain == *number,
     })
+}
+
+/// The few digits before 112 or 911, and that number.
+fn split_universal(digits: &str) -> Option<(&str, &'static str)> {
+    if digits.len() > WITH_CODE_MAX {
+        return None;
+    }
+    UNIVERSAL.into_iter().find_map(|number| Some((digits.strip_suffix(number)?, number)))
 }
 
 /// Whether a service is this one, or a kind of it: `urn:service:sos.fire` is one of `urn:service:sos` (RFC 5031 §4.2).

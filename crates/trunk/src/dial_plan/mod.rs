@@ -45,10 +45,14 @@ impl<'a> DialPlan<'a> {
         Ok(self.ordinary(number))
     }
 
-    /// Classifies a number that one of the trunk's targets names, in any format.
+    /// Classifies a number that one of the trunk's targets names, in any format. Here the customer's extension 110 comes
+    /// before an emergency number, since nobody has dialled it for help.
     pub fn target(self, written: &str) -> Called {
-        self.special(written)
-            .unwrap_or_else(|| self.ordinary(self.trunk.identity.number(written).into_owned()))
+        let number = self.trunk.identity.number(written);
+        match self.special(written) {
+            Some(called) if !self.has_extension(&number) => called,
+            _ => self.ordinary(number.into_owned()),
+        }
     }
 
     /// The canonical form of a number to which `dial_prefixes` have been applied, if it is known and differs.
@@ -78,7 +82,7 @@ impl<'a> DialPlan<'a> {
     fn special(self, written: &str) -> Option<Called> {
         let dialled = Dialled::read(written);
         if let Some(number) = self.emergency_number(&dialled) {
-            return Some(Called { number, canonical: None, kind: NumberKind::Emergency });
+            return Some(Called::new(number, None, NumberKind::Emergency));
         }
         let Dialled::Number { digits, .. } = dialled else { return None };
         let short = canonical::without_service_codes(&digits);
@@ -95,16 +99,26 @@ impl<'a> DialPlan<'a> {
         }
         let is_toll_free = plan.is_some_and(|plan| plan.is_toll_free(short));
         let canonical = (short != digits).then(|| short.to_owned());
-        Some(Called {
-            number: digits.into_owned(),
-            canonical,
-            kind: NumberKind::Short { plan, is_toll_free },
-        })
+        Some(Called::new(digits.into_owned(), canonical, NumberKind::Short { plan, is_toll_free }))
     }
 
     fn ordinary(self, number: String) -> Called {
-        let kind = if is_extension(&number) { NumberKind::Extension } else { NumberKind::Public };
-        Called { canonical: self.canonical(&number), number, kind }
+        if is_extension(&number) {
+            return Called::new(number, None, NumberKind::Extension);
+        }
+        let canonical = self.canonical(&number);
+        let mut called = Called::new(number, canonical, NumberKind::Public);
+        if called.number.starts_with('+') {
+            return called;
+        }
+        match &called.canonical {
+            Some(canonical) => {
+                let national = self.country().and_then(|plan| plan.read_national(&called.number));
+                called.is_national = national.as_deref() == canonical.strip_prefix('+');
+            }
+            None => called.suspected = canonical::suspected(&called.number, self.national_plan()),
+        }
+        called
     }
 
     /// Whether the trunk's own customer has a short number. Another customer's does not count.

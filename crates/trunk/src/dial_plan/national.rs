@@ -54,6 +54,10 @@ impl NationalPlan {
 
     /// The international digits of a whole national number.
     pub(super) fn read_national(&self, digits: &str) -> Option<String> {
+        // German numbers have almost any length, and 010 begins the code of a carrier.
+        if self.code == "49" && digits.starts_with("010") {
+            return None;
+        }
         let complete = |national: &str| {
             let number = format!("{}{national}", self.code);
             has_possible_length(&number, false).then_some(number)

@@ -68,7 +68,6 @@ fn each_way_of_dialling_gives_one_canonical_number() {
         ),
         ("NL", "+5352345678", "005352345678 0115352345678 5352345678"),
         ("NL", "+31113234567", "0113234567"),
-        ("NL", "+3190012345678901", "090012345678901"),
         ("DE", "+31612345678", "0031612345678 31612345678"),
         ("GB", "+441153456789", "01153456789 441153456789"),
         ("US", "+16465551234", "6465551234 16465551234 *676465551234"),
@@ -206,7 +205,7 @@ fn a_country_brings_its_emergency_numbers_and_public_short_numbers() {
                 pbx.settings.destinations.allow_countries = vec![country.into()];
                 pbx.settings.destinations.deny_prefixes = vec!["+98".into()];
             },
-            vec![Resource::Tenant(tenant), carrier("us", &["+1"])],
+            vec![Resource::Tenant(tenant), carrier("us", &["+1"]), carrier("area", &["+19", "+331", "+491"])],
         );
         assert_eq!(route(&resources, called), expected, "{called} in {country}");
         assert!(!expected.starts_with('!') || DialPlan::may_be_emergency(&resources, called), "{called}");
@@ -246,5 +245,97 @@ fn a_forwarded_leg_is_classified_like_a_dialled_one() {
     assert_eq!(
         legs,
         [("0612345678".into(), mobile), ("116111".into(), Rating::Exempt), ("112".into(), Rating::Exempt)]
+    );
+}
+
+#[test]
+fn an_uncertain_reading_refuses_a_call_but_never_prices_it() {
+    for (country, blocked, other) in [
+        ("NL", "090012345678901", "061234567890123"),
+        ("DE", "01033005352345678", "010330033142345678"),
+        ("GB", "141005352345678", "1410031612345678"),
+        ("US", "10102880115352345678", "101028801131612345678"),
+    ] {
+        let resources = resources(
+            |pbx| {
+                pbx.country = Some(country.into());
+                pbx.tariff = Some(name("t"));
+                pbx.refuse_unrated = true;
+            },
+            vec![tariff(&["+1", "+31", "+44", "+49"], &["+53", "+31900"])],
+        );
+        assert!(matches!(plan(&resources, blocked), Err(Reject::RateBlocked { .. })), "{blocked}");
+        assert!(matches!(plan(&resources, other), Err(Reject::NoRate { .. })), "{other}");
+    }
+}
+
+#[test]
+fn a_national_number_is_not_denied_as_a_foreign_one_and_a_dialled_block_holds() {
+    let resources = resources(
+        |pbx| {
+            pbx.country = Some("US".into());
+            pbx.tariff = Some(name("t"));
+            pbx.settings.destinations.deny_prefixes = vec!["+212".into(), "900".into()];
+        },
+        vec![tariff(&["+31"], &["011"])],
+    );
+    let routes = ["2125550100", "9005550100", "01131612345678"].map(|called| route(&resources, called));
+    assert_eq!(routes, ["2125550100@any", "refused", "refused"]);
+}
+
+#[test]
+fn beside_an_older_node_a_call_that_would_be_recorded_without_a_price_is_unrated() {
+    #[derive(Debug)]
+    struct Mixed;
+
+    impl crate::Bindings for Mixed {
+        fn of(&self, _: &crate::Name, _: u8) -> Option<crate::Registered> {
+            None
+        }
+
+        fn is_down(&self, _: &crate::SipTarget) -> bool {
+            false
+        }
+
+        fn has_ratings(&self) -> bool {
+            false
+        }
+    }
+
+    let resources = resources(
+        |pbx| {
+            pbx.tariff = Some(name("t"));
+            pbx.refuse_unrated = true;
+        },
+        vec![tariff(&["+31"], &[])],
+    );
+    let party = Party::Trunk { name: name("pbx"), account: None };
+    let plan =
+        |called| resources.plan_with(&party, called, Routing { bindings: &Mixed, ..Routing::drawn(1) });
+    assert!(matches!(plan("0031612345678"), Err(Reject::NoRate { .. })));
+    assert_eq!(plan("112").unwrap().rating, None);
+}
+
+#[test]
+fn an_emergency_number_is_found_behind_the_prefix_that_the_pbx_dials() {
+    let plain = resources(|_| {}, vec![]);
+    let outside_line =
+        resources(|pbx| pbx.settings.identity.dial_prefixes = [("90".into(), "+31".into())].into(), vec![]);
+    let without_plus = resources(|pbx| pbx.settings.identity.number_format = NumberFormat::E164, vec![]);
+    for (resources, called) in [(outside_line, "9112"), (without_plus, "31112")] {
+        assert_eq!([route(&resources, called), route(&plain, called)], ["!112@any", "refused"]);
+        assert!(DialPlan::may_be_emergency(&resources, called));
+    }
+}
+
+#[test]
+fn a_forward_to_an_extension_does_not_call_the_emergency_service_of_the_same_number() {
+    let forwarded = crate::Number { delivery: vec![spec("number:+110")], ..number("+31201234567", "pbx") };
+    let more =
+        vec![emergency("110", "any"), Resource::Number(forwarded), Resource::Number(number("+110", "pbx"))];
+    let resources = resources(|_| {}, more);
+    assert_eq!(
+        [route(&resources, "+31201234567"), route(&resources, "110")],
+        ["+110@127.0.0.2:5080", "!110@any"]
     );
 }
