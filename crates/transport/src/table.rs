@@ -17,10 +17,12 @@ pub(crate) struct Table {
     by_peer: BTreeSet<(SocketAddr, SocketAddr, u64)>,
     strangers: BTreeSet<u64>,
     strangers_by_address: BTreeMap<IpAddr, BTreeSet<u64>>,
+    /// Known peers' connections beyond `connections_max`.
+    surplus: BTreeSet<u64>,
 }
 
-/// The connections that are accepted beyond `connections_max`, since a new one may bring an emergency call. The oldest of
-/// them makes room for the newest.
+/// The connections of strangers, and those of known peers, that are kept beyond `connections_max`: a new one may bring an
+/// emergency call. The oldest of each kind makes room for the newest.
 const RESERVE: usize = 64;
 
 impl Table {
@@ -30,7 +32,7 @@ impl Table {
         self.last
     }
 
-    /// The oldest strangers that must go before one more from `address` may come in.
+    /// The oldest connections that must go before one more from `address` may come in.
     pub(crate) fn make_room(&self, limits: &StreamLimits, address: IpAddr) -> Vec<Arc<Connection>> {
         let mut out: Vec<u64> = Vec::new();
         let same = self.strangers_by_address.get(&neighbourhood(address));
@@ -42,6 +44,7 @@ impl Table {
         if self.by_id.len() >= limits.connections_max && self.strangers.len() >= RESERVE && out.is_empty() {
             out.extend(self.strangers.first());
         }
+        out.extend(self.surplus.iter().rev().skip(RESERVE));
         out.iter().filter_map(|id| self.by_id.get(id).cloned()).collect()
     }
 
@@ -59,9 +62,11 @@ impl Table {
 
     /// A message of a known source came on it: it no longer has to make room for others, unless it is in the reserve.
     pub(crate) fn promote(&mut self, limits: &StreamLimits, connection: &Connection) {
-        if self.by_id.len() - self.strangers.len() < limits.connections_max {
-            self.remove_stranger(connection);
+        let is_full = self.by_id.len() - self.strangers.len() >= limits.connections_max;
+        if is_full && self.strangers.contains(&connection.id) {
+            self.surplus.insert(connection.id);
         }
+        self.remove_stranger(connection);
     }
 
     fn remove_stranger(&mut self, connection: &Connection) {
@@ -79,8 +84,13 @@ impl Table {
 
     /// Forgets a connection.
     pub(crate) fn remove(&mut self, connection: &Connection) {
+        let was_known =
+            self.by_id.remove(&connection.id).is_some() && !self.strangers.contains(&connection.id);
+        if was_known && !self.surplus.remove(&connection.id) {
+            // That one now has a place within the limit.
+            self.surplus.pop_first();
+        }
         self.remove_stranger(connection);
-        self.by_id.remove(&connection.id);
         self.by_peer.remove(&(connection.local, connection.remote, connection.id));
     }
 

@@ -197,7 +197,7 @@ async fn a_new_connection_is_served_when_known_peers_hold_all_others() {
         while !matches!(world.heard().await, Heard::Message(..)) {}
         peers.push(peer);
     }
-    assert_eq!(world.streams.open().0, 4 + 64);
+    assert_eq!(world.streams.open().0, 4 + 64 + 1, "the limit, the reserve and the newest");
     assert_eq!(peers[4].read().await, b"", "the oldest connection of the reserve is closed");
     peers[0].write(b"\r\n\r\n").await;
     assert_eq!(peers[0].read().await, b"\r\n");
