@@ -197,11 +197,12 @@ pub(crate) async fn put(
         [one] if one.kind() == kind && (kind.is_single() || one.name() == name) => {}
         _ => return Err(Problem::bad(format!("the body must be the {kind} {name} and nothing else"))),
     }
-    // The tag covers the kept keys too.
-    node.cluster().read(|state| {
-        set.keep_omitted(|kind, name| state.resources().get(kind, name), state.apply_version())
-    });
-    let (condition, tag) = (Condition::read(&headers), set.resources.first().map(etag::of));
+    let _turn = keep_omitted(&node, &caller, &mut set, turn).await?;
+    let tag = match set.resources.first().cloned() {
+        Some(tariff @ Resource::Tariff(_)) => Some(large::aside(move || etag::of(&tariff)).await?),
+        other => other.as_ref().map(etag::of),
+    };
+    let condition = Condition::read(&headers);
     let mut done = put_all(&node, &caller, set, apply.dry_run, &condition).await?.into_response();
     if let Some(tag) = tag.filter(|_| !apply.dry_run) {
         done.headers_mut().insert(header::ETAG, tag);
@@ -277,8 +278,39 @@ pub(crate) async fn apply(
     body: String,
 ) -> Result<Json<Applications>, Problem> {
     let turn = upload.turn_up_to(MEMORY_PER_BYTE_MAX * body.len()).await;
-    let set = read(&turn, notation(&headers), None, body).await?;
+    let mut set = read(&turn, notation(&headers), None, body).await?;
+    let _turn = keep_omitted(&node, &caller, &mut set, turn).await?;
     put_all(&node, &caller, set, apply.dry_run, &Condition::read(&headers).only_absence()).await
+}
+
+/// Fills in the keys that keep their stored values. Kept rates are stored again, so the turn must cover them.
+async fn keep_omitted(
+    node: &NodeHandle,
+    caller: &Caller,
+    set: &mut config::ResourceSet,
+    turn: Arc<Turn>,
+) -> Result<Arc<Turn>, Problem> {
+    let (resources, version) =
+        node.cluster().read(|state| (state.resources().clone(), state.apply_version()));
+    let rate_count = |resource: &Resource| match resource {
+        Resource::Tariff(tariff) => tariff.rates.len(),
+        _ => 0,
+    };
+    let given: Vec<usize> = set.resources.iter().map(rate_count).collect();
+    set.keep_omitted(|kind, name| resources.get(kind, name), version);
+    let mut kept = Vec::new();
+    for (resource, given) in set.resources.iter().zip(given) {
+        if let Resource::Tariff(tariff) = resource
+            && tariff.rates.len() > given
+        {
+            kept.push(tariff.clone());
+        }
+    }
+    // A tenant's change of a tariff is refused before anything is stored.
+    if kept.is_empty() || caller.tenant.is_some() {
+        return Ok(turn);
+    }
+    turn.extend(large::aside(move || kept.iter().map(import::memory_to_copy).sum()).await?).await
 }
 
 pub(crate) async fn put_all(

@@ -15,6 +15,7 @@ pub(crate) struct Turn {
     bytes_max: usize,
     /// Whether the node's free memory has lowered `bytes_max`.
     is_short: bool,
+    is_small: bool,
     upload: Upload,
     _permits: Vec<OwnedSemaphorePermit>,
 }
@@ -47,6 +48,7 @@ impl Upload {
             reserved: AtomicUsize::new(0),
             bytes_max: limit.min(available),
             is_short: available < limit,
+            is_small,
             upload: self.clone(),
             _permits: permits,
         })
@@ -76,6 +78,17 @@ impl Turn {
             );
         }
         Err(format!("the file needs more than {mib} MiB of memory, which is {cause}"))
+    }
+
+    /// Takes more bytes than the size of the body suggested. A small turn is exchanged for one that has them.
+    pub(crate) async fn extend(self: Arc<Self>, bytes: usize) -> Result<Arc<Turn>, Problem> {
+        if self.is_small && bytes > 0 {
+            let (upload, reserved) = (self.upload.clone(), self.reserved.load(Ordering::Relaxed));
+            drop(self);
+            return upload.turn(reserved + bytes).await;
+        }
+        self.reserve(bytes).map_err(Problem::too_large)?;
+        Ok(self)
     }
 
     /// Does work off the HTTP thread. That work goes on if the client leaves, and keeps the turn until it ends.
