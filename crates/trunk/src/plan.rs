@@ -2,6 +2,7 @@
 
 use crate::forward::Forward;
 use crate::rating::Rating;
+use crate::resources::Resources;
 use crate::service::ServiceUrl;
 use std::time::Duration;
 
@@ -103,6 +104,16 @@ impl Target {
             Some(registered) => &registered.user,
             None => crate::split_uri(&self.uri).map_or("", |(_, user, _)| user),
         }
+    }
+
+    /// The trunks that forward a call to it, and that require a recording.
+    pub fn recording_forwarders<'a>(&'a self, resources: &'a Resources) -> impl Iterator<Item = &'a Name> {
+        // The server of a trusted redirect may name any number as a forwarder.
+        let is_checked = self.redirected.as_ref().is_none_or(|redirected| redirected.reauthorized);
+        let forwards = if is_checked { self.forwards.as_deref().unwrap_or_default() } else { &[] };
+        let owners = forwards.iter().filter_map(|forward| resources.number(&forward.number)?.trunk.as_ref());
+        let trunks = owners.chain(self.forwarded.as_ref().map(|forwarded| &forwarded.trunk));
+        trunks.filter(|name| resources.trunks.get(*name).is_some_and(|trunk| trunk.recording.is_required()))
     }
 
     /// The voice bot that takes the call, if this is one.

@@ -111,3 +111,43 @@ fn a_recording_by_order_fails_on_g729_and_otherwise_keeps_it_out_after_a_takeove
         assert_recording_events(&ladder, &[event]);
     }
 }
+
+#[test]
+fn a_call_that_only_passes_through_a_trunk_with_a_required_file_is_recorded() {
+    for called in ["+31201110001", "+31201110002"] {
+        let ladder = cluster(REQUIRED);
+        ladder.add(
+            "trunk = [{ name = 'other' }]
+             number = [{ e164 = '+31201110001', trunk = 'pbx', delivery = ['number:+31612345678'] },
+                       { e164 = '+31201110002', trunk = 'other', delivery = ['number:+31201110001'] }]",
+        );
+        ladder.set("gateway carrier", "networks = ['198.51.100.1']");
+        let [_, carrier] = peers(&ladder);
+        let caller = carrier.invite(called).audio("18 8 101").send();
+        let callee = carrier.is_called();
+        assert!(!has_g729(callee), "{called}");
+        callee
+            .response(200)
+            .audio("8 101")
+            .send()
+            .is_acknowledged_by(caller)
+            .receives_nothing(1)
+            .hangs_up_on(caller);
+        assert!(
+            ladder.records().iter().any(|record| record["events"].to_string().contains("\"recorded\"")),
+            "{called}"
+        );
+    }
+}
+
+#[test]
+fn a_takeover_ends_no_call_that_was_answered_with_g729() {
+    let ladder = cluster("");
+    let [pbx, carrier] = peers(&ladder);
+    let caller = pbx.invite(NUMBER).audio("18 101").send();
+    let callee = carrier.is_called().response(200).audio("18 101").send().is_acknowledged_by(caller);
+    ladder.set("trunk pbx", REQUIRED);
+    ladder.take_over();
+    callee.receives_nothing(2).hangs_up_on(caller);
+    assert!(ladder.record()["events"].to_string().contains("recording-failed:codec"));
+}

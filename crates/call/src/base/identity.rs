@@ -51,6 +51,10 @@ pub(crate) struct Identity {
     connected: Sides<[u32; 2]>,
     /// Whether the callee is a carrier to which a trunk has forwarded the call.
     is_forwarded_outside: bool,
+    /// The trunks that forward the call to its callee, and that require a recording.
+    recording_forwarders: Box<[trunk::Name]>,
+    /// Whether the API has chosen the target, so that the called number is only the trunk's default caller ID.
+    is_chosen: bool,
     is_emergency: bool,
     /// Whether the API has placed the call.
     is_placed: bool,
@@ -79,6 +83,8 @@ impl Identity {
             numbers,
             connected: Sides::default(),
             is_forwarded_outside: false,
+            recording_forwarders: Box::default(),
+            is_chosen: false,
             is_emergency: false,
             is_placed: false,
             day: 0,
@@ -98,6 +104,9 @@ impl Identity {
             if let Some(added) = record.transfers.as_ref().and_then(|it| it.added(side)) {
                 identity.replace_leg(side, added.clone());
             }
+        }
+        if let Some(target) = record.target() {
+            identity.note_forwarders(target);
         }
         identity.vouch_again(record);
         identity
@@ -147,6 +156,27 @@ impl Identity {
     pub fn begin_attempt(&mut self, number: u16, target: &Target) {
         (self.attempts, self.callee) = (number + 1, Some(target.party.clone()));
         self.is_forwarded_outside = target.forwarded.is_some() && target.party.trunk().is_none();
+        self.note_forwarders(target);
+    }
+
+    fn note_forwarders(&mut self, target: &Target) {
+        self.recording_forwarders = target.recording_forwarders(self.resources()).cloned().collect();
+    }
+
+    /// The trunks that must record the call even if neither leg is theirs: that of the called number, those that forward it, and
+    /// the one for which the API has placed it.
+    pub fn obliged_to_record(&self) -> impl Iterator<Item = &trunk::Trunk> {
+        let resources = self.resources();
+        let called = if self.is_chosen { None } else { resources.number(self.number(Side::Egress)) };
+        let placing = if self.is_placed() { self.party.trunk() } else { None };
+        let names = called
+            .and_then(|number| number.trunk.as_ref())
+            .into_iter()
+            .chain(placing)
+            .chain(&self.recording_forwarders);
+        names
+            .filter_map(|name| Some(&**resources.trunks.get(name)?))
+            .filter(|trunk| trunk.recording.is_required())
     }
 
     pub const fn is_forwarded_outside(&self) -> bool {
@@ -224,6 +254,7 @@ impl Identity {
         self.numbers =
             Sides { ingress: caller.unwrap_or_default().into(), egress: admit.plan.called.as_str().into() };
         self.is_withheld = admit.caller.private;
+        self.is_chosen = admit.party.trunk().is_some() && admit.plan.direction == trunk::Direction::In;
         (self.is_emergency, self.is_placed) = (admit.emergency, admit.key.branch == InviteKey::PLACED);
         self.day = u16::try_from(admit.started_at.0 / DAY_MS).unwrap_or_default();
         self.note_connected(Side::Ingress, &admit.caller);

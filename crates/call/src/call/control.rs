@@ -30,16 +30,15 @@ impl Call {
         for party in self.recorded_parties() {
             self.begin_services().start(&party);
         }
-        for party in services::obliged(&self.cx).into_iter().flatten() {
-            self.begin_services().start(&party);
-        }
     }
 
     fn recorded_parties(&self) -> Vec<Party> {
         let owner =
             self.application.as_ref().map(|it| Party::Trunk { name: it.owner().clone(), account: None });
         let parties = Side::BOTH.into_iter().filter_map(|side| self.cx.party_of(side).cloned());
-        parties.chain(owner).filter(|party| services::records(&self.cx, party)).collect()
+        let obliged =
+            self.cx.obliged_to_record().map(|trunk| Party::Trunk { name: trunk.name.clone(), account: None });
+        parties.chain(owner).chain(obliged).filter(|party| services::records(&self.cx, party)).collect()
     }
 
     /// The call to a transfer's target follows the pause of the transferred call, until it gets an order itself.

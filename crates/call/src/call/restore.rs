@@ -88,6 +88,9 @@ impl Call {
         record.transfers.iter().for_each(|transfers| call.transferring().restore(transfers));
         if matches!(record.phase, Phase::Answered { .. }) && call.cx.is_active() {
             call.start_recordings();
+            if let Some(mut serving) = call.serving() {
+                serving.tolerate_inherited_failure();
+            }
         }
         call.tend();
         call

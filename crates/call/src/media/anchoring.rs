@@ -74,7 +74,8 @@ fn is_anchored(party: &Party, plan: &Plan, resources: &Resources) -> bool {
     }
     // A required recording covers the calls that a number forwards.
     let called = resources.number(&plan.called).and_then(|it| resources.trunk_of(it));
-    if called.is_some_and(|it| it.recording.required && it.recording.is_on()) {
+    let mut forwarders = plan.targets.iter().flat_map(|target| target.recording_forwarders(resources));
+    if called.is_some_and(|trunk| trunk.recording.is_required()) || forwarders.next().is_some() {
         return true;
     }
     let anchors = |party: &Party| {

@@ -50,7 +50,8 @@ impl Media {
         }
         let settings = Side::BOTH.map(|side| identity.settings(side));
         let mut samples = self.samples;
-        for recording in settings.iter().flatten().map(|it| &it.recording) {
+        let obliged = identity.obliged_to_record().map(|trunk| &trunk.recording);
+        for recording in settings.iter().flatten().map(|party| &party.recording).chain(obliged) {
             if recording.file != RecordingFormat::Off {
                 samples =
                     samples.max(if recording.required { Samples::Required } else { Samples::Preferred });

@@ -152,17 +152,6 @@ pub(crate) fn records(cx: &Scope, party: &Party) -> bool {
         && cx.context().bindings.has_numbered_fields()
 }
 
-/// The trunks that must record a call even if neither leg is theirs: that of the called number, which may be forwarded, and
-/// the one for which the API has placed it.
-pub(crate) fn obliged(cx: &Scope) -> [Option<Party>; 2] {
-    let called = cx.resources().number(cx.number(Side::Egress)).and_then(|it| it.trunk.as_ref());
-    let placing = cx.caller().trunk().filter(|_| cx.is_placed());
-    [called, placing].map(|name| {
-        let trunk = cx.resources().trunks.get(name?).filter(|it| it.recording.required)?;
-        Some(Party::Trunk { name: trunk.name.clone(), account: None }).filter(|it| records(cx, it))
-    })
-}
-
 /// The services with the parts of the call that they use.
 pub(crate) struct Serving<'a> {
     pub state: &'a mut Services,
@@ -196,6 +185,16 @@ impl Serving<'_> {
         for (list, is_required) in [(main, is_required), (added, false)] {
             for uris in list.chunks(if *siprec_mode == SiprecMode::All { 1 } else { usize::MAX }) {
                 self.add_recorder(party.name(), uris, (is_required, *siprec_srtp));
+            }
+        }
+    }
+
+    /// Keeps a restored call that was answered without a possible recording, as an older release allowed. Its CDR has the failure.
+    pub fn tolerate_inherited_failure(&mut self) {
+        if !self.media.holds_ports() || self.media.is_decodable() == Some(false) {
+            self.state.lost = None;
+            for file in &mut self.state.record.files {
+                file.is_required = false;
             }
         }
     }

@@ -21,6 +21,11 @@ settings! {
 }
 
 impl Recording {
+    /// Whether there is a recording that a call must have.
+    pub fn is_required(&self) -> bool {
+        self.required && self.is_on()
+    }
+
     /// Whether calls are recorded in any way.
     pub fn is_on(&self) -> bool {
         !self.siprec.is_empty() || self.file != RecordingFormat::Off
