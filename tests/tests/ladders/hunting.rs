@@ -111,3 +111,17 @@ fn many_busy_agents_do_not_end_the_wait_early() {
     while pbx.is_called().responds(486).first().user() != "last" {}
     assert!(ladder.elapsed() - began >= Duration::from_secs(30));
 }
+
+#[test]
+fn a_busy_agent_does_not_hide_the_failover_of_the_next() {
+    let ladder = cluster("queue = { targets = ['sip:one@192.0.2.1', 'number:+31201110002'] }");
+    ladder.add(
+        "trunk = [{ name = 'home', delivery.failover = ['number:+31612345678'] }]
+         number = [{ e164 = '+31201110002', trunk = 'home' }]",
+    );
+    let [first, _] = agents(&ladder);
+    let carrier = ladder.udp("198.51.100.1");
+    call(carrier);
+    first.is_called().responds(486);
+    assert_eq!(carrier.is_called().first().user(), "+31612345678");
+}

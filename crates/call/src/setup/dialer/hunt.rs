@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use machine::Instant;
-use trunk::{Party, Target};
+use trunk::{Name, Party, Target};
 
 /// The limits of one round through the targets of a flow's step.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +33,7 @@ pub(super) fn next_person(targets: &[Target], current: u16) -> Option<u16> {
 /// Whether `target` is a retry of `failed`, its failover, another device of its account, or another carrier to its number.
 fn is_alternative(failed: &Target, target: &Target) -> bool {
     if target.is_failover && !failed.is_failover {
-        return true;
+        return owner(target) == owner(failed);
     }
     if let (Some(first), Some(second)) = (&failed.forwarded, &target.forwarded) {
         return first.called == second.called;
@@ -45,4 +45,9 @@ fn is_alternative(failed: &Target, target: &Target) -> bool {
         (Party::Trunk { .. }, Some(first), Some(second)) => first.user == second.user,
         _ => failed.uri == target.uri,
     }
+}
+
+/// The trunk that is called, or that forwards the call.
+fn owner(target: &Target) -> &Name {
+    target.forwarded.as_ref().map_or(target.party.name(), |forwarded| &forwarded.trunk)
 }

@@ -277,6 +277,11 @@ impl Dialer {
         }
     }
 
+    /// The current target may not be called. That ends the call, unless a hunt has other people to call.
+    fn refuse(&self, answer: Answer) -> Dialled {
+        if self.hunt.is_some() { Dialled::Failed(answer.status) } else { Dialled::Refuse(answer) }
+    }
+
     /// Begins the attempt with this number. `rings`: an early dialog of it that a predecessor has recorded.
     pub fn begin(
         &mut self,
@@ -304,7 +309,7 @@ impl Dialer {
             end: End::Open,
         });
         if rings.is_none() && screening::blocks_caller(cx.resources(), &self.admit, chosen) {
-            return Some(Dialled::Refuse(reject::policy(&trunk::Reject::BlockedCaller)));
+            return Some(self.refuse(reject::policy(&trunk::Reject::BlockedCaller)));
         }
         if let Some(url) = chosen.lookup() {
             return self.ask(cx, url);
@@ -392,7 +397,7 @@ impl Dialer {
             Err(answer) if answer.status == 488 && later.iter().any(|it| it.party != target.party) => {
                 return Some(Dialled::Failed(488));
             }
-            Err(answer) => return Some(Dialled::Refuse(answer)),
+            Err(answer) => return Some(self.refuse(answer)),
         };
         let (number, session_expires, challenge) =
             (attempt.number, self.session_expires, self.challenge.as_deref());
