@@ -22,7 +22,11 @@ impl Resource {
     /// is remembered until the provider changes the targets, so that the tenant can go back to it.
     pub fn record_authors(&mut self, old: Option<&Resource>, is_by_tenant: bool) {
         let targets = self.sip_targets();
-        let has_moved = matches!((old, &*self), (Some(Resource::Number(old)), Resource::Number(new)) if old.trunk != new.trunk);
+        let has_moved = match (old, &*self) {
+            (Some(Resource::Number(old)), Resource::Number(new)) => old.trunk != new.trunk,
+            (Some(Resource::Trunk(old)), Resource::Trunk(new)) => old.tenant != new.tenant,
+            _ => false,
+        };
         let providers = match old {
             Some(old) if is_by_tenant || (old.sip_targets() == targets && !has_moved) => {
                 old.provider_targets()

@@ -10,6 +10,7 @@ use ipnet::IpNet;
 use thiserror::Error;
 
 use crate::bindings::Bindings;
+use crate::dial_plan::DialPlan;
 use crate::name::Name;
 use crate::party::Party;
 use crate::resource::Gateway;
@@ -122,8 +123,9 @@ impl<'a> Ownership<'a> {
     /// Whether a user is the number of another customer, at a PBX that serves other customers.
     pub fn is_foreign_user(self, user: &str, at: SocketAddr) -> bool {
         let Some(trunk) = self.trunk.and_then(|it| self.resources.trunks.get(it)) else { return false };
-        let number = self.resources.number(&trunk.identity.number(user));
-        if number.is_none_or(|it| self.resources.is_customers(trunk, it)) {
+        let called = DialPlan::new(self.resources, trunk).target(user);
+        if called.hosted(self.resources).is_none_or(|(number, _)| self.resources.is_customers(trunk, number))
+        {
             return false;
         }
         let ranks = self.ranks(at);
@@ -145,9 +147,18 @@ impl<'a> Ownership<'a> {
         ranks
     }
 
+    /// Adds the provider's targets to the ranks of the sources. Others' targets take no host from the only customer that
+    /// calls from it.
     fn with_targets(self, mut ranks: Ranks, at: SocketAddr) -> Ranks {
+        let host = Some(IpNet::from(at.ip()).prefix_len());
+        let (is_own_host, is_foreign_host) = (ranks.own >= host, ranks.foreign >= host);
         self.add_claims(&mut ranks, &self.resources.index.targets.addresses, at);
         self.add_claims(&mut ranks, &self.bindings.resolved_targets(), at);
+        match (is_own_host, is_foreign_host) {
+            (true, false) => ranks.own = ranks.own.max(ranks.foreign),
+            (false, true) => ranks.foreign = ranks.foreign.max(ranks.own),
+            _ => {}
+        }
         ranks
     }
 

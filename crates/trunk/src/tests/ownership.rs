@@ -78,3 +78,14 @@ fn only_the_providers_targets_are_claims() {
     assert_eq!(barred(&all, "a", "10.9.0.1:5060"), Some(Barred::Private));
     assert_eq!(all.get(Kind::Trunk, "a").unwrap().key_newer_than(14), None);
 }
+
+#[test]
+fn a_target_of_another_customer_does_not_take_a_pbx_from_its_owner() {
+    let mut all = customers(&[("bank", "10.9.0.1/32", "account:1"), ("shop", "10.2.0.0/16", "sip:10.9.0.1")]);
+    all.put(Resource::Number(crate::fixture::number("+31202220001", "bank"))).unwrap();
+    assert_eq!(barred(&all, "bank", "10.9.0.1:5060"), None);
+    let (shop, at) = (party("shop"), "10.9.0.1:5060".parse().unwrap());
+    let shop = Ownership::of(&all, &NoBindings, &shop);
+    assert!(!shop.is_exclusive(at));
+    assert!(shop.is_foreign_user("+31202220001", at) && shop.is_foreign_user("0031202220001", at));
+}

@@ -39,6 +39,11 @@ pub(super) fn screen_hosts(
 fn check_owner(context: &Context, trunk: &Trunk, target: &Target, hop: Hop) -> Result<(), Barred> {
     let ownership = context.ownership(&target.party);
     if target.is_account() {
+        // The device chooses the user of its Contact.
+        let user = trunk::split_uri(&target.uri).map_or("", |(_, user, _)| user);
+        if user != target.user() && ownership.is_foreign_user(user, hop.address) {
+            return Err(Barred::Customer);
+        }
         return context.check_owner(&target.party, hop.address);
     }
     if target.restricted.is_none() && !is_trusted_redirect(target) {
