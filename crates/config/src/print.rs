@@ -165,10 +165,12 @@ fn whole(resource: &Resource, reveals: bool) -> Out {
 }
 
 /// The values that differ from their defaults, and all kept keys but the `omitted` ones.
-fn for_file(resource: &Resource, omitted: &[&str], reveals: bool) -> Out {
-    let kept: Vec<&str> = kept_keys(resource).collect();
+fn for_file(resource: &Resource, omitted: &[&str], is_wire: bool) -> Out {
+    // Only the cluster must learn that a file has written the value of its profile.
+    let is_implied = |key: &str| !is_wire && profiles::added_key(resource) == Some(key);
+    let kept: Vec<&str> = kept_keys(resource).filter(|key| !is_implied(key)).collect();
     let implied = without_keys(defaults(resource), &kept);
-    without_keys(whole(resource, reveals), omitted).without(&implied)
+    without_keys(whole(resource, is_wire), omitted).without(&implied)
 }
 
 fn without_keys(mut tree: Out, keys: &[&str]) -> Out {
