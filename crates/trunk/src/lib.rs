@@ -20,7 +20,6 @@
 
 mod access;
 mod alerts;
-mod authorship;
 mod bindings;
 mod blocklists;
 mod capacity;
