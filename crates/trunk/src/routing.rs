@@ -38,7 +38,7 @@ impl Resources {
         match party {
             Party::Trunk { name, .. } => match self.trunks.get(name) {
                 Some(trunk) => {
-                    self.plan_from_trunk(party, trunk, called, &self.gate().classify(trunk, called)?, routing)
+                    self.plan_from_trunk(party, trunk, called, self.gate().classify(trunk, called)?, routing)
                 }
                 None => Err(Reject::NotIdentified),
             },
@@ -61,7 +61,7 @@ impl Resources {
         let party = Party::Trunk { name: trunk.clone(), account: None };
         let forwarder = self.trunks.get(trunk).ok_or(Reject::NotIdentified)?;
         let called = self.gate().classify(forwarder, written)?;
-        let mut plan = self.plan_from_trunk(&party, forwarder, written, &called, routing)?;
+        let mut plan = self.plan_from_trunk(&party, forwarder, written, called.clone(), routing)?;
         if from.trunk() == Some(trunk) && forwarder.limits.hairpin < 2 {
             plan.slots.clear();
         }
@@ -165,11 +165,11 @@ impl Resources {
         party: &Party,
         trunk: &Trunk,
         written: &str,
-        called: &Called,
+        called: Called,
         routing: Routing<'_>,
     ) -> Result<Plan, Reject> {
         let mut plan = Plan {
-            called: called.number.clone(),
+            called: String::new(),
             direction: Direction::Out,
             tenant: trunk.tenant.clone(),
             slots: vec![Slot { scope: Scope::Trunk(trunk.name.clone()), side: Side::Ingress }],
@@ -183,11 +183,12 @@ impl Resources {
             plan.max_duration = plan.max_duration.max(Delivery::default().max_duration);
         }
         let hosted = called.hosted(self);
-        let Some((number, form)) = hosted.or_else(|| self.queue(trunk, called)) else {
-            self.check_length(trunk, written, called)?;
+        let Some((number, form)) = hosted.or_else(|| self.queue(trunk, &called)) else {
+            self.check_length(trunk, written, &called)?;
             plan.targets =
-                self.gate().outgoing(trunk, called, Via::Routes, routing)?.into_targets(usize::MAX);
-            plan.rating = self.gate().rating(trunk, called, routing);
+                self.gate().outgoing(trunk, &called, Via::Routes, routing)?.into_targets(usize::MAX);
+            plan.rating = self.gate().rating(trunk, &called, routing);
+            plan.called = called.number;
             return match (plan.targets.is_empty(), plan.emergency) {
                 (false, _) => Ok(plan),
                 (true, true) => Err(Reject::NoTarget { called: plan.called }),
@@ -209,6 +210,7 @@ impl Resources {
             plan.called = e164.to_string();
             expansion.add_number(number, &e164, owner, false);
         } else {
+            plan.called = called.number;
             expansion.add_number_as(number, &e164, owner, &escape(&plan.called), false);
         }
         plan.targets = expansion.finish(&plan.called)?;
