@@ -509,3 +509,28 @@ fn a_busy_shard_writes_once_a_beat_on_two_disks_and_on_the_third_when_that_is_ne
         assert!(kept(&nodes).1 > 450, "the shard has gone on: {:?}", kept(&nodes));
     });
 }
+
+#[test]
+fn a_shards_call_is_reserved_and_pinned_by_its_canonical_number() {
+    virtually(|| async {
+        let paid = trunk("t", |it| (it.tenant, it.tariff) = (Some(name("house")), Some(name("nl"))));
+        let nodes = sharded(9, vec![tenant(Some("100")), tariff([60, 60], "0.10", "0"), paid]).await;
+        let national = |admit: &mut Admit| {
+            admit.facts.to = "0201234567".to_owned();
+            admit.facts.rating = Some(Box::new(trunk::Rating::Canonical("+31201234567".to_owned())));
+        };
+        for number in 0..20 {
+            assert_eq!(call(&nodes, 9, number, national).await, Said::Target(0));
+            ask(&nodes, 9, number, confirm(1_800_000_001_000)).await;
+        }
+        pause(500).await;
+        assert!(kept(&nodes).1 > 0, "{:?}", kept(&nodes));
+        assert!(read(&nodes, State::live).iter().all(|call| call.numbers()[1] == "0201234567"));
+        nodes.node(1).put(vec![tariff([60, 60], "0.01", "0")]).await.unwrap().unwrap();
+        for number in 0..20 {
+            ask(&nodes, 9, number, end(200, 1_800_000_002_000)).await;
+        }
+        pause(500).await;
+        assert_eq!(read(&nodes, |state| state.balance(&name("house")).unwrap().money.to_string()), "-2");
+    });
+}

@@ -35,11 +35,11 @@ fn identity() -> Table {
         })
         .key(
             "dial_prefixes",
-            [("{}", "INVITE to 198.51.100.1"), ("{ '0' = '+31' }", "INVITE to 198.51.100.2")],
+            [("{}", "INVITE to 198.51.100.1"), ("{ '90' = '+31' }", "INVITE to 198.51.100.2")],
             |it| {
                 let dutch =
                     "[[gateway]]\nname = 'dutch'\ntargets = ['sip:198.51.100.2']\nprefixes = ['+31']\n";
-                dials(&format!("{IT}{it}{CARRIERS}{dutch}"), "0301111111")
+                dials(&format!("{IT}{it}{CARRIERS}{dutch}"), "90301111111")
             },
         )
 }

@@ -135,16 +135,16 @@ fn flow() -> Table {
 
 fn emergency() -> Table {
     let calls_help = |text: &str| {
-        let invite = call("").replacen("+31301111111", "112", 1);
+        let invite = call("").replacen("+31301111111", "111", 1);
         let resources = resources(&format!("{IT}destinations.pstn = false\n{text}{CARRIERS}"));
         last(&mut World::by(trunk("it"), "192.0.2.1:5060", &invite, resources))
     };
     Table::new("[emergency]")
-        .key("numbers", [("['112']", FIRST), ("['999']", "403 to 192.0.2.1")], move |it| {
+        .key("numbers", [("['111']", FIRST), ("['999']", "403 to 192.0.2.1")], move |it| {
             calls_help(&format!("{it}gateways = ['carrier']\n"))
         })
         .key("gateways", [("['carrier']", FIRST), ("['second']", SECOND)], move |it| {
-            calls_help(&format!("{it}numbers = ['112']\n"))
+            calls_help(&format!("{it}numbers = ['111']\n"))
         })
 }
 
