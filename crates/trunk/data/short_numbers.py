@@ -20,6 +20,9 @@ HEADER = """\
 # All strings of two to six digits, one on each line, by their length.
 CANDIDATES = {length: "\n".join(f"{n:0{length}}" for n in range(10**length)) for length in range(2, 7)}
 
+# Free health, crisis and relay services that the metadata lacks, or does not mark as free.
+ALSO_FREE = {"CA": "711", "ES": "024", "GB": "111", "NL": "113", "NZ": "105 1737", "US": "211 711"}
+
 
 def metadata() -> Path:
     """The metadata file of the crate's version that Cargo.lock names."""
@@ -56,7 +59,10 @@ def row(territory: ElementTree.Element) -> str:
     # The metadata counts services such as 211 and 311 as specific to a carrier, since not every carrier has them.
     excluded |= {number for number in numbers(territory, "carrierSpecific") if len(number) > 3}
     free = ((numbers(territory, "tollFree") - excluded) | numbers(territory, "expandedEmergency")) - emergency
+    free |= set(ALSO_FREE.get(territory.attrib["id"], "").split())
     others = numbers(territory, "shortCode") - excluded - free - emergency
+    # Directory enquiries are charged at premium rates, which the metadata says of a few countries only.
+    others = {number for number in others if not number.startswith("118")}
     return "\t".join([territory.attrib["id"], " ".join(sorted(emergency)), ranges(free), ranges(others)]).rstrip()
 
 

@@ -9,6 +9,9 @@ use crate::number::is_extension;
 pub(super) fn of(dialled: &str, plan: impl FnOnce() -> Option<&'static NationalPlan>) -> Option<String> {
     let number = without_service_codes(dialled);
     if let Some(digits) = number.strip_prefix('+') {
+        if digits.starts_with('0') {
+            return international_digits(digits, None).map(|digits| format!("+{digits}"));
+        }
         return match without_trunk_zero(digits) {
             Some(digits) => Some(format!("+{digits}")),
             None => (number != dialled).then(|| number.to_owned()),
@@ -42,21 +45,30 @@ fn international_digits(number: &str, plan: Option<&NationalPlan>) -> Option<Str
         return Some(digits);
     }
     if let Some(digits) = own_prefixes.iter().chain(&USUAL_PREFIXES).find_map(behind) {
-        return Some(digits.to_owned());
+        // Outside North America 011 may begin a national number that the plan does not describe.
+        let may_be_national =
+            number.starts_with("011") && plan.is_some_and(|plan| plan.national_prefix == Some("0"));
+        return (!may_be_national || has_possible_length(digits, true)).then(|| digits.to_owned());
     }
-    (number.len() >= UNMARKED_DIGITS_MIN && has_possible_length(number, false)).then(|| number.to_owned())
+    let has_own_code = plan.is_some_and(|plan| number.starts_with(plan.code));
+    (number.len() + usize::from(has_own_code) >= UNMARKED_DIGITS_MIN && has_possible_length(number, false))
+        .then(|| number.to_owned())
 }
 
-/// The international numbers that a carrier might reach by a number without a canonical form: a national number with
-/// surplus digits, or one behind a code that selects a carrier or a service. They may refuse a call, but never allow or price it.
+/// The international numbers that a carrier might reach by a number without a canonical form: a number of a wrong
+/// length, or one behind a code that selects a carrier or a service. They may refuse a call, but never allow or price it.
 pub(super) fn suspected(dialled: &str, plan: Option<&NationalPlan>) -> Vec<String> {
     let number = without_service_codes(dialled);
-    let mut readings = Vec::new();
-    if let Some(plan) = plan
-        && let Some(national) = plan.national_prefix.and_then(|prefix| number.strip_prefix(prefix))
-        && number.len() > UNMARKED_DIGITS_MIN
-    {
-        readings.push(format!("+{}{national}", plan.code));
+    let is_long = number.len() > UNMARKED_DIGITS_MIN;
+    let mut readings = Vec::from_iter(number.strip_prefix("011").map(|digits| format!("+{digits}")));
+    match (plan, number.strip_prefix('0')) {
+        // North America calls through the operator by 01 abroad, and by 0 at home.
+        (Some(plan), Some(rest)) if plan.code == "1" && rest.starts_with('1') => {
+            readings.push(rest.replacen('1', "+", 1))
+        }
+        (Some(plan), Some(rest)) => readings.push(format!("+{}{rest}", plan.code)),
+        (_, None) if is_long => readings.push(format!("+{number}")),
+        _ => {}
     }
     for rest in (1..=CODE_DIGITS_MAX).filter_map(|length| number.get(length..)) {
         if rest.starts_with('0') && rest.len() >= UNMARKED_DIGITS_MIN {

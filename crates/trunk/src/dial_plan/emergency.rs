@@ -1,7 +1,7 @@
 //! Emergency numbers and service URNs (RFC 5031), and the gateways that carry them.
 
 use super::canonical::without_service_codes;
-use super::{DialPlan, NationalPlan, NumberKind};
+use super::{DialPlan, NationalPlan, NumberKind, OUTSIDE_LINES};
 use crate::carriers::{Reach, Routed};
 use crate::country::calling_code;
 use crate::dialled::Dialled;
@@ -30,9 +30,13 @@ impl<'a> DialPlan<'a> {
         let stripped = tech_prefix(written).and_then(|(_, bytes)| written.get(bytes..));
         std::iter::once(written).chain(stripped).any(|written| match Dialled::read(written) {
             Dialled::Number { digits, .. } => {
-                let national = resources.index.countries().flat_map(NationalPlan::emergency_numbers);
-                find(listed(resources), &digits).is_some()
-                    || find(national.chain(COMMON), &digits).is_some()
+                let is_known = |digits: &str| {
+                    let national = resources.index.countries().flat_map(NationalPlan::emergency_numbers);
+                    find(listed(resources), digits).is_some()
+                        || find(national.chain(COMMON), digits).is_some()
+                };
+                is_known(&digits)
+                    || digits.strip_prefix(OUTSIDE_LINES).is_some_and(is_known)
                     || split_universal(&digits).is_some()
             }
             Dialled::Service(urn) => listed(resources).chain([SOS]).any(|service| is_service(&urn, service)),
@@ -61,7 +65,9 @@ impl<'a> DialPlan<'a> {
     pub(super) fn emergency_number(self, dialled: &Dialled<'_>) -> Option<String> {
         let number = match dialled {
             Dialled::Number { digits, .. } => {
-                find(listed(self.resources), digits).or_else(|| self.unlisted(digits))?
+                let known =
+                    |digits: &str| find(listed(self.resources), digits).or_else(|| self.unlisted(digits));
+                known(digits).or_else(|| known(self.without_outside_line(digits)?))?
             }
             Dialled::Service(urn) if listed(self.resources).any(|service| is_service(urn, service)) => urn,
             // If the list has numbers only, assume that the carriers accept numbers only.
@@ -82,7 +88,7 @@ impl<'a> DialPlan<'a> {
             return Some(number);
         }
         if let Some((prefix, number)) = split_universal(digits)
-            && self.dials_prefix(prefix)
+            && self.is_own_code(prefix, number)
             && !self.has_extension(digits)
         {
             return Some(number);
@@ -95,16 +101,11 @@ impl<'a> DialPlan<'a> {
         (is_certain && !self.has_extension(digits)).then_some(number)
     }
 
-    /// Whether the trunk's PBX puts these digits before public numbers: 9 for an outside line, or a country code without its plus.
-    fn dials_prefix(self, digits: &str) -> bool {
-        let identity = &self.trunk.identity;
-        match digits {
-            "9" => identity.dial_prefixes.keys().any(|prefix| prefix.starts_with('9')),
-            code => {
-                identity.number_format == NumberFormat::E164
-                    && self.national_plan().is_some_and(|plan| plan.code == code)
-            }
-        }
+    /// Whether these digits are the trunk's country code, and its PBX dials that before a number without a plus.
+    fn is_own_code(self, digits: &str, number: &str) -> bool {
+        let omits_plus =
+            (digits, number) == ("1", "911") || self.trunk.identity.number_format == NumberFormat::E164;
+        omits_plus && self.national_plan().is_some_and(|plan| plan.code == digits)
     }
 
     /// The number that stands for `urn:service:sos`.

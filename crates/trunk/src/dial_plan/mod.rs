@@ -85,7 +85,24 @@ impl<'a> DialPlan<'a> {
             return Some(Called::new(number, None, NumberKind::Emergency));
         }
         let Dialled::Number { digits, .. } = dialled else { return None };
-        let short = canonical::without_service_codes(&digits);
+        self.public_short(&digits).or_else(|| self.public_short(self.without_outside_line(&digits)?))
+    }
+
+    /// A short number without the digit for an outside line, if `dial_prefixes` show that the PBX sends one.
+    fn without_outside_line(self, digits: &str) -> Option<&str> {
+        let short = digits.strip_prefix(OUTSIDE_LINES).filter(|short| is_extension(short))?;
+        let line = digits.get(..1)?;
+        let has_line = |(dialled, meaning): (&String, &String)| match dialled.strip_prefix(line) {
+            None => false,
+            Some("0") if line == "0" => meaning != "+",
+            Some(rest) => line == "9" || rest == "00",
+        };
+        (self.trunk.identity.dial_prefixes.iter().any(has_line) && !self.has_extension(digits))
+            .then_some(short)
+    }
+
+    fn public_short(self, digits: &str) -> Option<Called> {
+        let short = canonical::without_service_codes(digits);
         if !is_extension(short) || self.has_extension(short) {
             return None;
         }
@@ -99,7 +116,7 @@ impl<'a> DialPlan<'a> {
         }
         let is_toll_free = plan.is_some_and(|plan| plan.is_toll_free(short));
         let canonical = (short != digits).then(|| short.to_owned());
-        Some(Called::new(digits.into_owned(), canonical, NumberKind::Short { plan, is_toll_free }))
+        Some(Called::new(digits.to_owned(), canonical, NumberKind::Short { plan, is_toll_free }))
     }
 
     fn ordinary(self, number: String) -> Called {
@@ -131,5 +148,7 @@ impl<'a> DialPlan<'a> {
     }
 }
 
+/// The digits that PBXs dial for an outside line.
+const OUTSIDE_LINES: [char; 2] = ['0', '9'];
 /// Bounds the search for a number that has a country.
 const NUMBERS_TRIED_MAX: usize = 100;

@@ -59,13 +59,15 @@ impl NationalPlan {
             return None;
         }
         let complete = |national: &str| {
-            let number = format!("{}{national}", self.code);
+            let number = format!("{}{national}", self.code_of(national));
             has_possible_length(&number, false).then_some(number)
         };
         if let Some(number) = self.national_prefix.and_then(|prefix| complete(digits.strip_prefix(prefix)?)) {
             return Some(number);
         }
-        if !self.is_prefix_optional {
+        // Australia's 1300 and 1800 numbers have no prefix.
+        let is_service = self.code == "61" && digits.starts_with('1');
+        if !self.is_prefix_optional && !is_service {
             return None;
         }
         let number = complete(digits)?;
@@ -79,6 +81,20 @@ impl NationalPlan {
             return None;
         }
         Some(number)
+    }
+
+    /// The calling code of a national number. France and its overseas departments have one plan and several codes.
+    fn code_of(&self, national: &str) -> &'static str {
+        if !["33", "262", "590", "594", "596"].contains(&self.code) {
+            return self.code;
+        }
+        match national.get(..3) {
+            Some("262" | "263" | "269" | "639" | "692" | "693") => "262",
+            Some("590" | "690" | "691") => "590",
+            Some("594" | "694") => "594",
+            Some("596" | "696" | "697") => "596",
+            _ => "33",
+        }
     }
 }
 

@@ -73,6 +73,10 @@ fn each_way_of_dialling_gives_one_canonical_number() {
         ("US", "+16465551234", "6465551234 16465551234 *676465551234"),
         ("US", "+5352345678", "0115352345678 5352345678"),
         ("AU", "+12025550100", "001112025550100"),
+        ("AU", "+611800551800", "1800551800"),
+        ("FR", "+262692123456", "0692123456"),
+        ("RE", "+33612345678", "0612345678"),
+        ("NL", "+319001234", "09001234 319001234 +00319001234"),
         ("JP", "+31612345678", "01031612345678"),
         ("RU", "+74951234567", "84951234567"),
         ("RU", "+31612345678", "81031612345678"),
@@ -82,6 +86,7 @@ fn each_way_of_dialling_gives_one_canonical_number() {
         // Without a country, an area code or enough digits, a number stays as it is.
         ("", "0612345678", "0612345678"),
         ("US", "5550100", "5550100"),
+        ("AR", "0111523456789", "0111523456789"),
         ("DE", "4912345", "4912345"),
         ("NL", "3120", "3120"),
         ("NL", "*21*0612345678#", "*21*0612345678#"),
@@ -193,6 +198,8 @@ fn a_country_brings_its_emergency_numbers_and_public_short_numbers() {
         ("US", "211", "211@us 211@any"),
         ("DE", "116117", "116117@any"),
         ("GB", "111", "111@any"),
+        ("US", "1911", "!911@us 911@any"),
+        ("GB", "118118", "refused"),
         ("DE", "988", "refused"),
         ("US", "110", "refused"),
         ("US", "2001", "refused"),
@@ -252,6 +259,10 @@ fn a_forwarded_leg_is_classified_like_a_dialled_one() {
 fn an_uncertain_reading_refuses_a_call_but_never_prices_it() {
     for (country, blocked, other) in [
         ("NL", "090012345678901", "061234567890123"),
+        ("NL", "0900123", "0612345"),
+        ("NL", "011535234567899", "0113161234567899"),
+        ("NL", "53523456789999", "31612345678999"),
+        ("US", "015352345678", "02025550100"),
         ("DE", "01033005352345678", "010330033142345678"),
         ("GB", "141005352345678", "1410031612345678"),
         ("US", "10102880115352345678", "101028801131612345678"),
@@ -338,4 +349,21 @@ fn a_forward_to_an_extension_does_not_call_the_emergency_service_of_the_same_num
         [route(&resources, "+31201234567"), route(&resources, "110")],
         ["+110@127.0.0.2:5080", "!110@any"]
     );
+}
+
+#[test]
+fn a_zero_is_an_outside_line_only_if_national_numbers_have_a_second_one() {
+    for (meaning, expected) in
+        [("+49", ["!112@any", "!110@any", "116117@any"]), ("+", ["refused", "refused", "0116117@any"])]
+    {
+        let resources = resources(
+            |pbx| {
+                pbx.country = Some("DE".into());
+                pbx.settings.identity.dial_prefixes = [("00".into(), meaning.into())].into();
+            },
+            vec![],
+        );
+        assert_eq!(["0112", "0110", "0116117"].map(|called| route(&resources, called)), expected);
+        assert!(DialPlan::may_be_emergency(&resources, "0110"));
+    }
 }
