@@ -284,24 +284,26 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
     assert!(kept.exists());
 
     let (from, to) = (bind(pbx), bind(carrier));
-    let call = |id: &str| {
+    let call = |id: &str, number: &str| {
         let sdp = format!(
             "v=0\r\no=- 1 1 IN IP4 {0}\r\ns=-\r\nc=IN IP4 {0}\r\nt=0 0\r\nm=audio 4000 RTP/AVP 9\r\n",
             pbx.ip()
         );
         let invite = format!(
-            "INVITE sip:+12025550111@{} SIP/2.0\r\nVia: SIP/2.0/UDP {pbx};branch=z9hG4bK{id}\r\nMax-Forwards: 70\r\n\
-             From: <sip:+12025550100@{pbx}>;tag={id}\r\nTo: <sip:+12025550111@banyan.test>\r\nCall-ID: {id}\r\nCSeq: 1 INVITE\r\n\
+            "INVITE sip:{number}@{} SIP/2.0\r\nVia: SIP/2.0/UDP {pbx};branch=z9hG4bK{id}\r\nMax-Forwards: 70\r\n\
+             From: <sip:+12025550100@{pbx}>;tag={id}\r\nTo: <sip:{number}@banyan.test>\r\nCall-ID: {id}\r\nCSeq: 1 INVITE\r\n\
              Contact: <sip:{pbx}>\r\nContent-Type: application/sdp\r\nContent-Length: {}\r\n\r\n{sdp}",
             node.sip(),
             sdp.len()
         );
         from.send_to(invite.as_bytes(), node.sip()).expect("it is sent");
     };
-    call("first");
+    call("first", "+12025550111");
     assert!(receive(&to, "INVITE", || {}).0.contains("RTP/AVP 8"));
-    call("second");
+    call("second", "+12025550111");
     assert!(receive(&from, "SIP/2.0 503", || {}).0.contains("Call-ID: second"));
+    call("emergency", "911");
+    assert!(receive(&to, "INVITE sip:911@", || {}).0.contains("RTP/AVP 8"));
 
     assert_rights(&node, allowed, other);
 }
