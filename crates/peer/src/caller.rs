@@ -472,8 +472,9 @@ impl Caller {
                 self.session.broke(Violation::UnexpectedRequest { method: "BYE" });
             }
             (state, Happened::ByeAnswered(status)) => {
-                // 481 is right after glare: the far side's BYE ended the dialog first.
-                let expected = (200..300).contains(&status) || (status == 481 && self.plan.allows_bye);
+                // 481 is right if the dialog ended first, by the far side's BYE or by our own 481.
+                let may_have_ended = self.plan.allows_bye || self.session.denied_dialog;
+                let expected = (200..300).contains(&status) || (status == 481 && may_have_ended);
                 if !expected {
                     self.session.broke(Violation::UnexpectedResponse { status, method: "BYE" });
                 }

@@ -91,6 +91,8 @@ pub(crate) struct Session {
     pub(crate) sdp_version: u32,
     branches: u32,
     over: bool,
+    /// Whether we answered a request with 481, which ends the dialog for the far side (RFC 3261 §12.2.1.2).
+    pub(crate) denied_dialog: bool,
     /// This end's unusual behaviours.
     pub(crate) manners: Manners,
     /// Our real RTP address, which may differ from the one in our SDP.
@@ -143,6 +145,7 @@ impl Session {
             sdp_version: 0,
             branches: 0,
             over: false,
+            denied_dialog: false,
             manners,
             theirs: None,
             streams: 0,
@@ -328,6 +331,7 @@ impl Session {
         // RFC 3261 §15.1.1: the session ends for the sender of a BYE.
         let leaving = self.request.as_ref().is_some_and(|pending| pending.method == Method::Bye);
         if self.over || (leaving && method != Method::Bye) {
+            self.denied_dialog = true;
             self.respond(request, flow, 481, None);
             return Happened::Nothing;
         }
