@@ -316,7 +316,12 @@ impl Site<'_> {
     pub(super) fn upgrade_again(&mut self, node: u64) {
         if self.older.remove(&node) {
             self.members.set_program(node, APPLY_VERSION);
-            self.end_in_order(node, Kind::Restart);
+            if self.members.handle(node).is_some() {
+                self.end_in_order(node, Kind::Restart);
+            } else if self.members.kill(self.world, node) {
+                // The older program was still starting, so there was nothing to drain.
+                self.start(node);
+            }
         }
     }
 }
