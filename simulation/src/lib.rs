@@ -14,6 +14,7 @@ mod frames;
 mod guards;
 mod healing;
 pub mod invariants;
+pub mod known_failures;
 mod life;
 pub mod manners;
 mod members;

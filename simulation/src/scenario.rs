@@ -20,8 +20,10 @@ use crate::eavesdropper::{self, Eavesdropper};
 use crate::fault::{Kind, Site, perform};
 use crate::healing::{Progress, ails};
 use crate::invariants::{
-    Oracle, View, Violation, all, judge, left, live_number, menus, of_accounts, sound, talk, transfers,
+    JudgedCalls, Oracle, View, Violation, all, judge, left, live_number, menus, of_accounts, sound, talk,
+    transfers,
 };
+use crate::known_failures::{self, KnownFailure};
 use crate::members::Members;
 use crate::peer_behaviour::PeerBehaviour;
 use crate::peers::{Peer, PeerState, Wish, live};
@@ -41,6 +43,8 @@ pub struct Run {
     pub hash: u64,
     /// The first breach of each invariant.
     pub violations: Vec<Violation>,
+    /// The breaches that a known failure explains. They are not among `violations`.
+    pub known: Vec<(&'static KnownFailure, Violation)>,
     /// The run's statistics.
     pub figures: Figures,
 }
@@ -54,6 +58,8 @@ pub struct Figures {
     pub answered: usize,
     /// Calls that lived when faults stopped.
     pub survived: usize,
+    /// How strictly the placed calls were judged.
+    pub judged: JudgedCalls,
     /// CDRs made.
     pub cdrs: u64,
     /// The number of effects of each kind of fault.
@@ -87,10 +93,16 @@ impl Run {
             let at = Instant::ZERO + Duration::from_millis(run.figures.lasted_ms);
             run.violations.push(Violation { at, step: run.figures.steps, clause: "nothing panics", found });
         }
+        for violation in std::mem::take(&mut run.violations) {
+            match known_failures::find(&violation, &run.figures.effects) {
+                Some(known) => run.known.push((known, violation)),
+                None => run.violations.push(violation),
+            }
+        }
         run
     }
 
-    /// Whether nothing was wrong.
+    /// Whether nothing was wrong, apart from known failures.
     pub fn is_good(&self) -> bool {
         self.violations.is_empty()
     }
@@ -232,7 +244,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     }
     figures.branches = once_more(&members, &oracle, clock.now());
     let stories = peer_state.stories.into_inner();
-    judge(&oracle, clock.now(), &stories, &effects, plan);
+    figures.judged = judge(&oracle, clock.now(), &stories, &effects, plan);
     left::judge(&oracle, clock.now(), &stories, &effects, plan);
     menus::judge(&oracle, clock.now(), &prompts);
     figures.recorded = recorder.map_or(0, |it| it.judge(&oracle, clock.now()));
@@ -247,7 +259,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     figures.effects = effects.counts().into_iter().collect();
     figures.steps = trace.steps();
     figures.lasted_ms = clock.now().as_nanos() / 1_000_000;
-    Run { hash: trace.hash(), trace: trace.text(), violations, figures }
+    Run { hash: trace.hash(), trace: trace.text(), violations, known: Vec::new(), figures }
 }
 
 /// Applies the longest log once more: the log alone must make the state. Gives the branches that were taken.

@@ -150,6 +150,14 @@ impl Effects {
         done.idle.get(&node).is_some_and(|times| overlaps(times, from, until))
     }
 
+    /// Whether a node took no calls at exactly this moment.
+    pub fn took_none_at(&self, node: u64, at: Instant) -> bool {
+        let done = self.lock();
+        done.idle
+            .get(&node)
+            .is_some_and(|times| times.iter().any(|(from, until)| (*from..=*until).contains(&at)))
+    }
+
     /// Whether at some time between these any node took no calls, or had just begun to.
     pub fn any_took_none(&self, from: Instant, until: Instant) -> bool {
         self.lock().idle.values().any(|times| overlaps(times, from, until))

@@ -74,8 +74,12 @@ impl Invariant for NewFlow {
         }
         let newest = self.node_asks(sent.at, (line, sent.from.ip()), &message)?;
         let (node, number) = (sent.life.node(), message.number.unwrap_or_default());
+        let (_, since) = *self.newest.get(&(message.call_id.to_owned(), sent.from.ip()))?;
+        let was_held =
+            self.effects.took_none_at(node, since) && self.effects.took_none_at(node, sent.at - HEARD);
+        let detail = if was_held { "; the request had waited for a lease" } else { "" };
         Some(format!(
-            "call #{number}: node {node} sends {method} to {} on connection {line}, and {newest} is newer",
+            "call #{number}: node {node} sends {method} to {} on connection {line}, and {newest} is newer{detail}",
             sent.to
         ))
     }

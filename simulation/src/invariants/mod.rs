@@ -18,6 +18,7 @@ mod durable;
 mod early;
 mod elected;
 mod emergencies;
+mod exceptions;
 mod finals;
 mod flows;
 mod forward;
@@ -71,6 +72,7 @@ use node::NodeHandle;
 use crate::accounts::{self, Settled};
 use crate::fault::Kind;
 use crate::frames::Links;
+use crate::known_failures;
 use crate::life::Life;
 use crate::network::Hop;
 use crate::plan::{self, Plan};
@@ -94,6 +96,7 @@ pub use drained::DrainedIsEmpty;
 pub use durable::OnDisks;
 pub use early::NothingEarly;
 pub use emergencies::EmergencyCallsPass;
+pub use exceptions::Exception;
 pub use finals::OneFinal;
 pub use flows::NewFlow;
 pub use forward::OnlyForward;
@@ -110,7 +113,7 @@ pub use minority::MuteMinority;
 pub use mute::MuteInShards;
 pub use offers::OneOffer;
 pub use paid::PaidFor;
-pub use promises::judge;
+pub use promises::{JudgedCalls, judge};
 pub use redirects::Redirected;
 pub use refusals::NoFalseRefusal;
 pub use registrants::{Forged, OneRegistrant, Registered};
@@ -293,13 +296,21 @@ impl Watch {
     fn ask(&mut self, at: Instant, mut ask: impl FnMut(&mut dyn Invariant) -> Option<String>) {
         let Watch { invariants, violations, trace, .. } = self;
         for invariant in invariants {
-            let clause = invariant.clause();
-            if let Some(found) = ask(&mut **invariant)
-                && !violations.iter().any(|known| known.clause == clause)
-            {
-                violations.push(Violation { at, step: trace.steps(), clause, found });
+            if let Some(found) = ask(&mut **invariant) {
+                keep_first(
+                    violations,
+                    Violation { at, step: trace.steps(), clause: invariant.clause(), found },
+                );
             }
         }
+    }
+}
+
+/// Keeps the first violation of each invariant. A known failure does not hide another violation of its invariant.
+fn keep_first(violations: &mut Vec<Violation>, new: Violation) {
+    let key = |violation: &Violation| (violation.clause, known_failures::described_by(violation));
+    if violations.iter().all(|violation| key(violation) != key(&new)) {
+        violations.push(new);
     }
 }
 
@@ -343,14 +354,7 @@ impl Oracle {
     pub fn found(&self, at: Instant, clause: &'static str, found: String) {
         let mut watch = self.lock();
         let violation = Violation { at, step: watch.trace.steps(), clause, found };
-        if !watch.violations.iter().any(|known| known.clause == clause) {
-            watch.violations.push(violation);
-        }
-    }
-
-    /// Whether no violation was found so far.
-    pub fn is_content(&self) -> bool {
-        self.lock().violations.is_empty()
+        keep_first(&mut watch.violations, violation);
     }
 
     /// Runs the final checks. Returns the first violation of each invariant.

@@ -1,10 +1,11 @@
 //! I-50: a prepaid tenant never exceeds its credit, a call's reservation is released with its CDR, and each CDR has the
 //! call's correct cost. Prices are recomputed here independently.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use call::Cdr;
 use cluster::State;
+use machine::Instant;
 use trunk::Name;
 
 use super::{Invariant, View};
@@ -18,12 +19,14 @@ pub struct PaidFor {
     tenant: Name,
     /// The amount of each CDR, by its number.
     billed: BTreeMap<u64, u64>,
+    /// The CDRs whose wrong amount was reported. The other checks go on after them.
+    reported: BTreeSet<u64>,
 }
 
 impl PaidFor {
     /// Creates the check for this prepaid mode.
     pub fn new(prepaid: Prepaid) -> PaidFor {
-        PaidFor { prepaid, tenant: tenant(), billed: BTreeMap::new() }
+        PaidFor { prepaid, tenant: tenant(), billed: BTreeMap::new(), reported: BTreeSet::new() }
     }
 
     /// Creates the check for the tenant of a transfer, by its place in the plan.
@@ -37,24 +40,37 @@ impl PaidFor {
         names.find(|name| transfers::is_name(name.as_str())).cloned().unwrap_or_else(tenant) == self.tenant
     }
 
-    /// The amount of a CDR, or an error if it differs from the recomputed cost.
-    fn amount(&self, cdr: &Cdr) -> Result<u64, String> {
+    /// Compares the amount of a CDR with the recomputed cost. Returns the violation, if any.
+    fn check_amount(&self, cdr: &Cdr, amount: Option<u64>, now: Instant) -> Option<String> {
         let lasted = cdr.answered_at.map(|answered| u64::try_from(cdr.ended_at.0 - answered.0).unwrap_or(0));
-        let right = lasted.map_or(0, |ms| self.prepaid.cost(ms));
-        let said = cdr.price.as_ref().and_then(|price| price.amount).map(|amount| amount.0);
-        let wrong = || format!("call {} costs {right} millionths, and its record says {said:?}", cdr.id);
-        said.filter(|said| *said == right).ok_or_else(wrong)
+        let cost = lasted.map_or(0, |ms| self.prepaid.cost(ms));
+        if amount == Some(cost) {
+            return None;
+        }
+        let found = format!("call {} costs {cost} millionths, and its record says {amount:?}", cdr.id);
+        Some(match lasted.filter(|ms| *ms > now.as_nanos() / 1_000_000) {
+            Some(ms) => format!("{found}; its {ms} ms are longer than the whole run"),
+            None => found,
+        })
     }
 
-    fn check(&mut self, state: &State) -> Option<String> {
+    fn check(&mut self, state: &State, now: Instant) -> Option<String> {
+        let mut found = None;
         for (number, cdr) in state.cdrs() {
             if !self.pays(cdr) {
                 continue;
             }
-            match self.amount(cdr) {
-                Ok(amount) => drop(self.billed.insert(number, amount)),
-                Err(wrong) => return Some(wrong),
+            let amount = cdr.price.as_ref().and_then(|price| price.amount).map(|amount| amount.0);
+            self.billed.insert(number, amount.unwrap_or_default());
+            if found.is_none() && !self.reported.contains(&number) {
+                found = self.check_amount(cdr, amount, now);
+                if found.is_some() {
+                    self.reported.insert(number);
+                }
             }
+        }
+        if found.is_some() {
+            return found;
         }
         let (money, reserved) = state.balance(&self.tenant).map_or((0, 0), |it| (it.money.0, it.reserved.0));
         let owed = i128::from(reserved) - i128::from(money);
@@ -71,7 +87,7 @@ impl Invariant for PaidFor {
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
-        view.moved.iter().find_map(|node| node.cluster().read(|state| self.check(state)))
+        view.moved.iter().find_map(|node| node.cluster().read(|state| self.check(state, view.at)))
     }
 
     fn end(&mut self, view: &View<'_>) -> Option<String> {

@@ -6,28 +6,45 @@
 //! A node's own address is lost with it (docs/internals/takeover.md, "Fixed homes"): a call that rang there may end
 //! with 503, and its callee's messages are lost, as is any request that was pending when the node died.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use machine::Instant;
 use peer::{Outcome, Violation};
 
-use super::Oracle;
+use super::{Exception, Oracle};
 use crate::fault::{Adoption, Effects, Fault, Kind};
 use crate::menus;
 use crate::peers::{End, Stories, Story};
 use crate::plan::{self, Plan, is_caller, node_at};
 
+/// How strictly the calls of a run were judged.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JudgedCalls {
+    /// The calls that needed no exception.
+    pub in_full: usize,
+    /// The calls that needed each exception. One call may need several.
+    pub exceptions: BTreeMap<Exception, usize>,
+}
+
 /// Judges all calls, when all should be over.
-pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) {
+pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) -> JudgedCalls {
+    let mut counts = JudgedCalls::default();
     let called = |number: u32| plan.calls.iter().find(|call| call.number == number);
     for (number, story) in &stories.calls {
         let (harmed, limited) = (effects.is_harmed(*number), effects.is_limited(*number));
         let node = called(*number).and_then(|call| node_at(call.to));
         let adoption = effects.adoption(*number);
         let in_menu = plan.has_menu() && menus::is_taken(*number);
-        let judged = Judged { harmed, limited, effects, plan, node, adoption, in_menu };
-        for (clause, found) in of_story(story, &judged) {
+        let is_emergency = plan.variety.is_emergency(*number);
+        let judged = Judged { harmed, limited, effects, plan, node, adoption, in_menu, is_emergency };
+        let verdict = judge_call(story, &judged);
+        for (clause, found) in verdict.violations {
             oracle.found(at, clause, format!("call #{number}: {found}"));
+        }
+        counts.in_full += usize::from(verdict.exceptions.is_empty());
+        for exception in verdict.exceptions {
+            *counts.exceptions.entry(exception).or_default() += 1;
         }
     }
     let changed = effects.counts().contains_key(&Kind::Corruption);
@@ -43,6 +60,7 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
     if let (true, Some(stray)) = (harmless && !effects.any_adopted(), stories.strays.first()) {
         oracle.found(at, STRAY, stray.clone());
     }
+    counts
 }
 
 const SURVIVES: &str = "I-8 an answered call survives";
@@ -65,6 +83,22 @@ struct Judged<'a> {
     adoption: Option<Adoption>,
     /// Whether a menu has taken it.
     in_menu: bool,
+    is_emergency: bool,
+}
+
+impl Judged<'_> {
+    /// Whether the call was still ringing when its fixed home was lost.
+    fn rang_at_lost_home(&self) -> bool {
+        self.adoption.is_some_and(|adoption| !adoption.answered)
+    }
+}
+
+/// The result for one call.
+#[derive(Default)]
+struct Verdict {
+    /// The invariants that it broke, each with a description.
+    violations: Vec<(&'static str, String)>,
+    exceptions: BTreeSet<Exception>,
 }
 
 /// Whether a menu may end the call: no callee took it, or it waited as long as its queue allows.
@@ -73,74 +107,141 @@ fn is_left(story: &Story, judged: &Judged<'_>, answered: Option<Instant>, at: In
     is_unplaced(story, judged) || story.callees.is_empty() && menus::may_overflow(judged.plan.seed, lasted)
 }
 
-fn of_story(story: &Story, judged: &Judged<'_>) -> Vec<(&'static str, String)> {
-    let mut found = Vec::new();
+fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
+    let mut verdict = Verdict::default();
     if let Some(end) = story.ends().find(|end| end.ended.is_none()) {
-        found.push((ENDS, format!("at {} it goes on for ever", end.peer)));
+        verdict.violations.push((ENDS, format!("at {} it goes on for ever", end.peer)));
+    }
+    if judged.harmed {
+        verdict.exceptions.insert(Exception::HarmedMessage);
+        return verdict;
     }
     // The address of an attempt's INVITE is not recorded. A successor that resolves the name differently sends there,
     // or gives up, while the first callee rings unnoticed. Tolerated until the record has the address.
-    if judged.harmed
-        || judged.plan.faults.iter().any(|fault| fault.kind.needs_names() && overlaps(story, fault))
-    {
-        return found;
+    if judged.plan.faults.iter().any(|fault| fault.kind.needs_names() && overlaps(story, fault)) {
+        verdict.exceptions.insert(Exception::DnsFault);
+        return verdict;
     }
-    let stranded = judged.adoption.is_some_and(|adoption| !adoption.answered);
-    // The callee of a lost home rings on until its CANCEL comes.
-    if let Some((first, second)) = two_rings(story).filter(|_| !stranded) {
-        found.push((RINGS, format!("{} and {} ring at once", first.peer, second.peer)));
-    }
-    let declined = story.callees.iter().any(has_refused);
-    let lost = story.ends().any(|end| is_lost(end, judged));
-    for end in story.ends() {
-        let Some((at, how)) = &end.ended else { continue };
-        let is_caller = std::ptr::eq(end, story.caller.as_ref().unwrap_or(end)) && story.caller.is_some();
-        let good = match how {
-            Outcome::Completed | Outcome::Cancelled | Outcome::Declined | Outcome::Challenged => true,
-            // Another invariant checks refusals by limits.
-            Outcome::Refused(_) => {
-                let mute = story.callees.is_empty() && judged.effects.any_took_none(end.began, *at);
-                // A node without a lease reaches no callee, and need not be declared dead meanwhile.
-                is_caller && (declined || judged.limited || stranded || mute || is_excused(end, *at, judged))
-            }
-            Outcome::TimedOut(_) if is_unspoken(end, *at, judged) || is_crossed(end, story, judged) => true,
-            Outcome::TimedOut("final after CANCEL") if declined && died_amid(story, judged, *at) => true,
-            // The callee answered a cancelled call whose node was lost: no node is left to send ACK and BYE.
-            Outcome::TimedOut("ACK") if has_given_up(story) => {
-                judged.effects.any_took_none(end.began, answered_by(*at))
-            }
-            Outcome::TimedOut("ACK of a refusal") if died_amid(story, judged, answered_by(*at)) => true,
-            Outcome::TimedOut(_) if is_refused_a_stream(end, *at, judged) => true,
-            Outcome::TimedOut(_) if judged.adoption.is_some() => is_lost(end, judged),
-            // A retransmitted BYE may find its call ended: its node was lost before responding, or its address was
-            // unreachable and the adopting node learnt of the end from the re-INVITE.
-            Outcome::Broken(Violation::UnexpectedResponse { status: 481, method: "BYE" }) => {
-                judged.adoption.is_some_and(|adoption| at.since(adoption.at) < GIVE_UP)
-                    || judged.effects.any_took_none(end.began, *at) && is_disturbed(story, judged)
-            }
-            Outcome::HungUp if lost || is_held_back(judged) => true,
-            Outcome::HungUp if judged.in_menu && is_caller => is_left(story, judged, end.answered, *at),
-            Outcome::Broken(violation) if is_challenge(violation, judged) => true,
-            Outcome::Broken(Violation::ForkLeft) => is_said_to_a_lost_home(end, judged),
-            // The challenge of a finished attempt is not recorded, so the ACK of its late 2xx has no credentials.
-            Outcome::Broken(Violation::Credentials(NO_PROOF)) => {
-                (has_given_up(story) || story.callees.len() > 1) && died_amid(story, judged, *at)
-            }
-            Outcome::Broken(Violation::UnexpectedResponse { status, method: "INVITE" }) => {
-                was_pending(*status, end, *at, story)
-                    || *status == 481 && is_after_the_other(end, *at, story, judged)
-            }
-            Outcome::HungUp | Outcome::TimedOut(_) | Outcome::Broken(_) => false,
-        };
-        if !good {
-            let clause = if end.answered.is_some() { SURVIVES } else { PLANNED };
-            found.push((
-                clause,
-                format!("at {} it ends at {} ms: {how}", end.peer, at.as_nanos() / 1_000_000),
-            ));
+    if let Some((first, second)) = two_rings(story) {
+        // The callee of a lost home rings on until its CANCEL comes.
+        if judged.rang_at_lost_home() {
+            verdict.exceptions.insert(Exception::FixedHomeLost);
+        } else {
+            verdict.violations.push((RINGS, format!("{} and {} ring at once", first.peer, second.peer)));
         }
     }
-    found
+    for end in story.ends() {
+        let Some((at, how)) = &end.ended else { continue };
+        if is_planned(end, story, judged) {
+            continue;
+        }
+        if let Some(exception) = exception_for(end, story, judged) {
+            verdict.exceptions.insert(exception);
+        } else {
+            let clause = if end.answered.is_some() { SURVIVES } else { PLANNED };
+            let found = format!("at {} it ends at {} ms: {how}", end.peer, at.as_nanos() / 1_000_000);
+            verdict.violations.push((clause, found));
+        }
+    }
+    verdict
+}
+
+fn is_calling_end(end: &End, story: &Story) -> bool {
+    story.caller.as_ref().is_some_and(|caller| std::ptr::eq(end, caller))
+}
+
+/// Whether an end's outcome follows from what the peers decided, or from a limit.
+fn is_planned(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
+    let Some((at, how)) = &end.ended else { return false };
+    match how {
+        Outcome::Completed | Outcome::Cancelled | Outcome::Declined | Outcome::Challenged => true,
+        // Another invariant checks refusals by limits.
+        Outcome::Refused(_) => {
+            is_calling_end(end, story) && (judged.limited || story.callees.iter().any(has_refused))
+        }
+        Outcome::Broken(violation @ Violation::UnexpectedResponse { status, method: "INVITE" }) => {
+            is_challenge(violation, judged) || was_pending(*status, end, *at, story)
+        }
+        Outcome::HungUp | Outcome::TimedOut(_) | Outcome::Broken(_) => false,
+    }
+}
+
+/// The exception that covers an end's unplanned outcome, if any.
+fn exception_for(end: &End, story: &Story, judged: &Judged<'_>) -> Option<Exception> {
+    let (at, how) = end.ended.as_ref()?;
+    let is_caller = is_calling_end(end, story);
+    match how {
+        Outcome::Refused(_) if is_caller && judged.rang_at_lost_home() => Some(Exception::FixedHomeLost),
+        Outcome::Refused(_) if is_caller => {
+            // A node without a lease reaches no callee, and need not be declared dead meanwhile.
+            let had_no_lease = story.callees.is_empty() && judged.effects.any_took_none(end.began, *at);
+            (had_no_lease || is_excused(end, *at, judged)).then_some(Exception::Unavailable)
+        }
+        Outcome::HungUp if story.ends().any(|end| is_lost(end, judged)) => Some(Exception::FixedHomeLost),
+        Outcome::HungUp if is_held_back(judged) => Some(Exception::ReinviteForbidden),
+        Outcome::HungUp if judged.in_menu && is_caller => {
+            is_left(story, judged, end.answered, *at).then_some(Exception::MenuEnded)
+        }
+        Outcome::TimedOut(awaited) => exception_for_timeout(awaited, end, *at, story, judged),
+        Outcome::Broken(violation) => exception_for_violation(violation, end, *at, story, judged),
+        _ => None,
+    }
+}
+
+fn exception_for_timeout(
+    awaited: &str,
+    end: &End,
+    at: Instant,
+    story: &Story,
+    judged: &Judged<'_>,
+) -> Option<Exception> {
+    let declined = story.callees.iter().any(has_refused);
+    match awaited {
+        _ if is_unspoken(end, at, judged) => Some(Exception::RefusalLost),
+        _ if is_crossed(end, story, judged) => Some(Exception::ByeBeforeAck),
+        "final after CANCEL" if declined && died_amid(story, judged, at) => Some(Exception::RefusalLost),
+        // The callee answered a cancelled call whose node was lost: no node is left to send ACK and BYE.
+        "ACK" if has_given_up(story) => {
+            judged.effects.any_took_none(end.began, answered_by(at)).then_some(Exception::LateAnswer)
+        }
+        "ACK of a refusal" if died_amid(story, judged, answered_by(at)) => Some(Exception::RefusalLost),
+        _ if is_refused_a_stream(end, at, judged) => Some(Exception::ConnectionRefused),
+        _ => is_lost(end, judged).then_some(Exception::FixedHomeLost),
+    }
+}
+
+fn exception_for_violation(
+    violation: &Violation,
+    end: &End,
+    at: Instant,
+    story: &Story,
+    judged: &Judged<'_>,
+) -> Option<Exception> {
+    match violation {
+        // A retransmitted BYE may find its call ended: its node was lost before responding, or its address was
+        // unreachable and the adopting node learnt of the end from the re-INVITE.
+        Violation::UnexpectedResponse { status: 481, method: "BYE" } => {
+            let was_adopted = judged.adoption.is_some_and(|adoption| at.since(adoption.at) < GIVE_UP);
+            let was_interrupted = judged.effects.any_took_none(end.began, at) && is_disturbed(story, judged);
+            (was_adopted || was_interrupted).then_some(Exception::RequestAfterEnd)
+        }
+        Violation::UnexpectedResponse { status: 481, method: "INVITE" } => {
+            is_after_the_other(end, at, story, judged).then_some(Exception::RequestAfterEnd)
+        }
+        Violation::ForkLeft => is_said_to_a_lost_home(end, judged).then_some(Exception::FixedHomeLost),
+        // The challenge of a finished attempt is not recorded, so the ACK of its late 2xx has no credentials.
+        Violation::Credentials(NO_PROOF) => {
+            let was_abandoned = has_given_up(story) || story.callees.len() > 1;
+            (was_abandoned && died_amid(story, judged, at)).then_some(Exception::LateAnswer)
+        }
+        // No other node knows such a call (docs/internals/leases.md).
+        Violation::Missing { header: "PRACK" } if judged.is_emergency && judged.adoption.is_none() => {
+            let was_alone = judged.node.is_some_and(|node| judged.effects.took_none_at(node, end.began));
+            (was_alone && died_amid(story, judged, end.began + AFTER))
+                .then_some(Exception::EmergencyWithoutMajority)
+        }
+        _ => None,
+    }
 }
 
 /// Whether a re-INVITE got 403 because the far end challenged it and accepts no credentials.

@@ -43,6 +43,7 @@ mod tests {
             found: "call #3: it rings".to_owned(),
         };
         let run = Run {
+            known: Vec::new(),
             trace: trace.to_owned(),
             hash: 1,
             violations: vec![violation],

@@ -13,7 +13,7 @@ pub fn of_run(seed: u64, run: &Run) -> String {
     // Writing into a String can't fail.
     let _ = writeln!(
         text,
-        "seed {seed} trace {:016x} placed {} answered {} survived {} cdrs {} steps {} lasted_ms {} healed_ms {}",
+        "seed {seed} trace {:016x} placed {} answered {} survived {} cdrs {} steps {} lasted_ms {} healed_ms {} judged_in_full {}",
         run.hash,
         figures.placed,
         figures.answered,
@@ -21,7 +21,8 @@ pub fn of_run(seed: u64, run: &Run) -> String {
         figures.cdrs,
         figures.steps,
         figures.lasted_ms,
-        figures.healed_ms
+        figures.healed_ms,
+        figures.judged.in_full
     );
     let effects: Vec<String> =
         figures.effects.iter().map(|(kind, times)| format!("{kind}={times}")).collect();
@@ -32,6 +33,16 @@ pub fn of_run(seed: u64, run: &Run) -> String {
         transfers.chain((figures.recorded > 0).then(|| format!("siprec=recorded:{}", figures.recorded)));
     let branches: Vec<String> = branches.chain(transfers).collect();
     let _ = writeln!(text, "{BRANCHES}{}", branches.join(" "));
+    let exceptions: Vec<String> = figures
+        .judged
+        .exceptions
+        .iter()
+        .map(|(exception, calls)| format!("{}:{calls}", exception.name()))
+        .collect();
+    let _ = writeln!(text, "{EXCEPTIONS}{}", exceptions.join(" "));
+    for (known, violation) in &run.known {
+        let _ = writeln!(text, "{KNOWN}{} {violation}", known.name);
+    }
     for violation in &run.violations {
         let _ = writeln!(text, "VIOLATION {violation}");
     }
@@ -40,6 +51,8 @@ pub fn of_run(seed: u64, run: &Run) -> String {
 }
 
 const EFFECTS: &str = "effects ";
+const EXCEPTIONS: &str = "exceptions ";
+const KNOWN: &str = "KNOWN ";
 const BRANCHES: &str = "branches ";
 
 /// Parses the number of effects of each kind of fault from a report.
@@ -51,11 +64,26 @@ pub fn effects(said: &str) -> BTreeMap<Kind, u64> {
 
 /// Parses the count of each branch from a report.
 pub fn branches(said: &str) -> BTreeMap<String, u64> {
-    let line = said.lines().find_map(|line| line.strip_prefix(BRANCHES)).unwrap_or_default();
+    counts(said, BRANCHES)
+}
+
+/// Parses the number of calls of each exception from a report.
+pub fn exceptions(report: &str) -> BTreeMap<String, u64> {
+    counts(report, EXCEPTIONS)
+}
+
+/// Parses the names of the known failures from a report.
+pub fn known_failures(report: &str) -> impl Iterator<Item = &str> {
+    report.lines().filter_map(|line| line.strip_prefix(KNOWN)?.split(' ').next())
+}
+
+/// Parses the `name:count` pairs of the line with this prefix.
+fn counts(report: &str, prefix: &str) -> BTreeMap<String, u64> {
+    let line = report.lines().find_map(|line| line.strip_prefix(prefix)).unwrap_or_default();
     let pairs = line.split(' ').filter_map(|pair| pair.split_once(':'));
     let mut counts = BTreeMap::new();
-    for (branch, times) in pairs {
-        *counts.entry(branch.to_owned()).or_default() += times.parse::<u64>().unwrap_or_default();
+    for (name, times) in pairs {
+        *counts.entry(name.to_owned()).or_default() += times.parse::<u64>().unwrap_or_default();
     }
     counts
 }
@@ -98,11 +126,13 @@ pub fn of_plan(plan: &Plan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::invariants::{Exception, JudgedCalls};
 
     #[test]
     fn a_sweep_reads_back_what_a_run_says() {
         let figures = crate::Figures {
             placed: 7,
+            judged: JudgedCalls { in_full: 5, exceptions: [(Exception::DnsFault, 2)].into() },
             effects: vec![(Kind::Loss, 3), (Kind::Crash, 1)],
             branches: vec![("boot=booted".to_owned(), 3)],
             ..Default::default()
@@ -114,7 +144,12 @@ mod tests {
             clause: "I-9 nothing early",
             found,
         };
-        let said = of_run(5, &Run { trace: String::new(), hash: 1, violations: vec![violation], figures });
+        let said = of_run(
+            5,
+            &Run { trace: String::new(), hash: 1, violations: vec![violation], known: Vec::new(), figures },
+        );
+        assert_eq!(figure(&said, "judged_in_full"), 5);
+        assert_eq!(exceptions(&said), [("dns-fault".to_owned(), 2)].into());
         assert_eq!(figure(&said, "placed"), 7);
         assert_eq!(effects(&said), [(Kind::Loss, 3), (Kind::Crash, 1)].into());
         assert_eq!(branches(&said), [("boot=booted".to_owned(), 3)].into());

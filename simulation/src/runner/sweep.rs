@@ -13,6 +13,7 @@ use super::report;
 use crate::Cut;
 use crate::branches::WANTED;
 use crate::fault::Kind;
+use crate::invariants::Exception;
 
 /// A process that runs a seed.
 pub(super) struct Running {
@@ -32,7 +33,11 @@ pub(super) struct Ran {
 struct Seen {
     seeds: u64,
     bad: Vec<u64>,
+    /// The seeds of each known failure.
+    known: BTreeMap<String, Vec<u64>>,
     calls: u64,
+    judged_in_full: u64,
+    exceptions: BTreeMap<String, u64>,
     simulated_ms: u64,
     effects: BTreeMap<Kind, (u64, u64)>,
     branches: BTreeMap<String, u64>,
@@ -50,6 +55,13 @@ impl Seen {
         }
         for (branch, times) in report::branches(&ran.said) {
             *self.branches.entry(branch).or_default() += times;
+        }
+        self.judged_in_full += report::figure(&ran.said, "judged_in_full");
+        for (exception, calls) in report::exceptions(&ran.said) {
+            *self.exceptions.entry(exception).or_default() += calls;
+        }
+        for name in report::known_failures(&ran.said) {
+            self.known.entry(name.to_owned()).or_default().push(ran.seed);
         }
         if !ran.good {
             self.bad.push(ran.seed);
@@ -81,6 +93,10 @@ impl Seen {
         for (branch, times) in wanted.chain(others) {
             let times = times.map_or("never".to_owned(), |times| times.to_string());
             lines.push(format!("{branch:24} {times:>9}"));
+        }
+        lines.push(format!("\n{:28} {:>9}", "exception", "calls"));
+        for name in Exception::ALL.map(Exception::name) {
+            lines.push(format!("{name:28} {:>9}", self.exceptions.get(name).unwrap_or(&0)));
         }
         lines.join("\n")
     }
@@ -120,6 +136,11 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
         eprintln!();
     }
     println!("seeds {}..{}: {}", seeds.start, seeds.end, seen.line());
+    let share = 100.0 * seen.judged_in_full as f64 / seen.calls.max(1) as f64;
+    println!("judged in full: {} of {} calls ({share:.1} %)", seen.judged_in_full, seen.calls);
+    for (name, seeds) in &seen.known {
+        println!("known failure {name}: seeds {seeds:?}");
+    }
     if !stops {
         println!("{}", seen.table());
         println!("bad: {:?}", seen.bad);

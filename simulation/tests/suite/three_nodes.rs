@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use simulation::known_failures;
 use simulation::stored::Stored;
 
 /// Runs `banyan-sim`. Returns its output and whether it succeeded.
@@ -55,6 +56,29 @@ fn stored_plans_break_no_invariant() {
         let (said, good) = sim(&["run", "--digest", "--plan", &name]);
         assert!(good, "{name}: {}\n{said}", stored.about);
     }
+}
+
+#[test]
+fn each_known_failure_still_occurs_in_its_plans() {
+    for known in known_failures::ALL {
+        assert!(!known.plans.is_empty(), "{}", known.name);
+        for plan in known.plans {
+            let (report, _) = sim(&["sweep", "--seeds", "0..1", "--plan", plan]);
+            let line = format!("known failure {}: seeds [0]", known.name);
+            assert!(
+                report.contains(&line),
+                "{plan} no longer shows it; if it is fixed, delete the entry\n{report}"
+            );
+        }
+    }
+}
+
+#[test]
+fn calls_are_judged_in_full_unless_the_network_harms_them() {
+    let (report, _) = sim(&["sweep", "--seeds", "1..2", "--only", "reapplication"]);
+    assert!(report.contains("calls (100.0 %)"), "{report}");
+    let (report, _) = sim(&["run", "--digest", "--seed", "1", "--only", "loss"]);
+    assert!(report.contains("\nexceptions harmed-message:"), "{report}");
 }
 
 #[test]
