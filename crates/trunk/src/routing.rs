@@ -182,8 +182,11 @@ impl Resources {
         if plan.emergency {
             plan.max_duration = plan.max_duration.max(Delivery::default().max_duration);
         }
-        let hosted = called.hosted(self);
-        let Some((number, form)) = hosted.or_else(|| self.queue(trunk, &called)) else {
+        let queue = self.queue(trunk, &called);
+        // A listed fallout number reaches the queue as it was dialled (FL20), even if its canonical form is a DID.
+        let is_listed = queue.is_some() && trunk.destinations.is_fallout(&called.number);
+        let hosted = called.hosted(self).filter(|(_, form)| !is_listed || *form == called.number);
+        let Some((number, form)) = hosted.or(queue) else {
             self.check_length(trunk, written, &called)?;
             plan.targets =
                 self.gate().outgoing(trunk, &called, Via::Routes, routing)?.into_targets(usize::MAX);

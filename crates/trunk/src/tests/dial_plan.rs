@@ -367,3 +367,15 @@ fn a_zero_is_an_outside_line_only_if_national_numbers_have_a_second_one() {
         assert!(DialPlan::may_be_emergency(&resources, "0110"));
     }
 }
+
+#[test]
+fn fl20_a_fallout_number_in_national_form_reaches_the_queue_unchanged() {
+    let resources = resources(
+        |pbx| pbx.settings.destinations.fallout = vec!["+31201234567".into(), "0201234567".into()],
+        Vec::new(),
+    );
+    for (dialled, user) in [("0201234567", "0201234567"), ("0031201234567", "+31201234567")] {
+        let route = route(&resources, dialled);
+        assert!(route.starts_with(&format!("{user}@")), "{dialled}: {route}");
+    }
+}
