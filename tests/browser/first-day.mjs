@@ -78,7 +78,8 @@ export async function addCustomerAndCall(window, cluster, look) {
   await window.page.getByLabel("Concurrent calls").and(window.page.locator("[aria-invalid]")).waitFor();
   await look("add-customer-error");
   await window.fill({ "Concurrent calls": "10" });
-  await window.apply("limits.concurrent", "refuse_unrated");
+  await window.apply("limits.concurrent");
+  assert.equal((await cluster.banyan("get", "trunk", "bakery")).refuse_unrated, true);
   await window.sees("The PBX has not registered yet");
   const settings = await window.page.locator("pre").textContent();
   assert.ok(settings.includes(cluster.home) && settings.includes("sip.example.net"), settings);
