@@ -4,6 +4,7 @@
 //! Nothing but tests and xtask uses this crate.
 
 pub mod accounts;
+pub mod agent;
 mod branches;
 mod disk;
 mod eavesdropper;

@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use auth::Offered;
+use simulation::agent::credentials;
 
 use crate::wait;
 
@@ -91,38 +91,5 @@ impl Device {
     }
 }
 
-/// The value that answers a challenge for MD5 with `qop=auth`, as the `count`th use of its nonce.
-pub(crate) fn credentials(
-    challenge: &str,
-    (username, password): (&str, &str),
-    (method, uri): (&str, &str),
-    count: u32,
-) -> String {
-    let (realm, nonce) = (field(challenge, "realm"), field(challenge, "nonce"));
-    let offered = Offered {
-        realm: realm.as_bytes(),
-        nonce: nonce.as_bytes(),
-        algorithm: None,
-        qop: Some(b"auth"),
-        opaque: None,
-        stale: false,
-    };
-    let said =
-        auth::respond(username, password, &offered, method.as_bytes(), uri.as_bytes(), count, b"c0ffee");
-    let response = said.expect("MD5 is offered").response;
-    format!(
-        "Digest username=\"{username}\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"{uri}\", response=\"{}\", \
-         algorithm=MD5, qop=auth, nc={count:08x}, cnonce=\"c0ffee\"",
-        String::from_utf8_lossy(&response)
-    )
-}
-
 /// The domain of every node that the tests start.
 const REALM: &str = "banyan.test";
-
-/// A field of a challenge, without quotes.
-fn field<'a>(line: &'a str, name: &str) -> &'a str {
-    let fields = line.trim_start_matches("Digest ").split(", ");
-    let found = fields.into_iter().find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
-    found.expect("the challenge has the field").trim_matches('"')
-}

@@ -5,11 +5,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use env::Law;
+use simulation::agent::{Agent, Dialog, Message, Packet};
 
-use super::agent::{Agent, Dialog};
-use super::audio::Packet;
 use super::draft::Draft;
-use super::message::Message;
 use super::{Ladder, PATIENCE};
 
 /// A dialog of a peer, or one of its transactions outside a dialog.
@@ -83,15 +81,7 @@ impl<'a> Leg<'a> {
 
     /// The next message, if one comes in time.
     pub fn next(self) -> Option<Message> {
-        self.ladder.until(self.patience, |stage| {
-            let dialog = &mut stage.agents[self.peer].dialogs[self.dialog];
-            let message = dialog.received.get(dialog.taken)?.clone();
-            dialog.taken += 1;
-            if !message.is_response() && message.name() != "ACK" {
-                dialog.open.push(message.clone());
-            }
-            Some(message)
-        })
+        self.ladder.until(self.patience, |stage| stage.agents[self.peer].dialogs[self.dialog].take())
     }
 
     /// The first message that it received.

@@ -4,12 +4,8 @@
 //! Peers do by themselves only what every user agent does: retransmit, acknowledge refusals, answer challenges and OPTIONS.
 //! A ladder that fails prints its messages with their virtual times.
 
-mod agent;
-mod audio;
 mod draft;
 mod leg;
-mod link;
-mod message;
 mod outside;
 mod peer;
 mod pki;
@@ -27,14 +23,13 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 use trunk::Transport;
 
-pub use audio::Packet;
 pub use draft::Draft;
 pub use leg::Leg;
-pub use message::Message;
 pub use outside::Outside;
 pub use peer::Peer;
 pub use pki::Ca;
 use resources::Resources;
+pub use simulation::agent::{Message, Packet};
 use stage::Stage;
 pub use stage::{DOMAIN, HOME, node_media, node_sip};
 

@@ -3,12 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use simulation::agent::{Agent, Message};
 use trunk::Transport;
 
-use super::agent::Agent;
 use super::draft::Draft;
 use super::leg::Leg;
-use super::message::Message;
 use super::stage::DOMAIN;
 use super::{Ladder, PATIENCE, address};
 
@@ -70,7 +69,7 @@ impl<'a> Peer<'a> {
 
     /// Closes its connections.
     pub fn disconnects(self) -> Self {
-        self.change(|agent| agent.link.disconnect())
+        self.change(|agent| agent.disconnect())
     }
 
     /// Waits for so many seconds for the next request.

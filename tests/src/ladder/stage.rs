@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use env::{Clock as _, Network};
 use node::NodeConfig;
+use simulation::agent::Agent;
 use simulation::{Members, Plan, World, plan};
 use transport::{Tls, TlsNetwork};
 use trunk::settings::PortRange;
 use trunk::{Name, Transport};
 
-use super::agent::Agent;
-use super::link::Link;
 use super::outside::Outside;
 use super::pki::{Ca, Pki};
 
@@ -86,7 +85,7 @@ impl Stage {
             Transport::Udp | Transport::Tcp => (plain, 5060),
         };
         let index = self.agents.len();
-        self.agents.push(Agent::new(index, Link::new(network, transport, at), (HOME, port).into()));
+        self.agents.push(Agent::new(index, network, (transport, at), (DOMAIN, (HOME, port).into())));
         index
     }
 

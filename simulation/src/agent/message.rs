@@ -18,6 +18,21 @@ impl Message {
         self.text.split(' ').nth(usize::from(self.is_response())).unwrap_or_default()
     }
 
+    /// The status code of a response.
+    pub fn status(&self) -> Option<u16> {
+        self.text.strip_prefix("SIP/2.0 ")?.get(..3)?.parse().ok()
+    }
+
+    /// Its whole text.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Whether its To has a tag.
+    pub fn has_to_tag(&self) -> bool {
+        self.header("To").contains(";tag=")
+    }
+
     /// Whether it is a response.
     pub fn is_response(&self) -> bool {
         self.text.starts_with("SIP/2.0 ")
@@ -83,9 +98,13 @@ impl Message {
     /// The address and port of the first stream of its SDP.
     #[track_caller]
     pub fn media(&self) -> SocketAddr {
+        self.media_address().expect("it has SDP")
+    }
+
+    pub(super) fn media_address(&self) -> Option<SocketAddr> {
         let address = self.sdp_line("c=").rsplit(' ').next().and_then(|it| it.parse().ok());
         let port = self.sdp_line("m=").split(' ').nth(1).and_then(|it| it.parse().ok());
-        address.zip(port).map(|(address, port)| SocketAddr::new(address, port)).expect("it has SDP")
+        Some(SocketAddr::new(address?, port?))
     }
 
     /// The protocol and formats of that stream, such as `RTP/AVP 8 101`.
@@ -96,6 +115,15 @@ impl Message {
     /// The rest of the first line of its body that begins so.
     pub fn sdp_line(&self, start: &str) -> &str {
         self.body().lines().find_map(|line| line.strip_prefix(start)).unwrap_or_default()
+    }
+
+    /// The header field that answers this challenge, as the first use of its nonce.
+    pub fn credentials(&self, account: (&str, &str), method: &str, uri: &str) -> String {
+        let (challenge, field) = match self.name() {
+            "401" => ("WWW-Authenticate", "Authorization"),
+            _ => ("Proxy-Authenticate", "Proxy-Authorization"),
+        };
+        format!("{field}: {}", super::credentials(self.header(challenge), account, (method, uri), 1))
     }
 
     /// Asserts that it contains a text.

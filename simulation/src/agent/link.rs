@@ -48,12 +48,13 @@ impl Link {
         Link { network, transport, at, socket, listener, connections: Vec::new() }
     }
 
-    pub(super) fn send(&mut self, way: Remote, text: &str) {
+    /// Sends a message. Returns the connection that it takes, if any.
+    pub(super) fn send(&mut self, way: Remote, text: &str) -> Option<usize> {
         if let Some(socket) = &self.socket {
             socket.send(&[Outgoing { to: way.address, bytes: text.as_bytes().to_vec().into() }]);
-            return;
+            return None;
         }
-        let is_open = |at: &usize| !matches!(self.connections[*at].state, State::Closed);
+        let is_open = |at: &usize| self.is_open(*at);
         let same_address =
             (0..self.connections.len()).filter(|at| self.connections[*at].remote == way.address);
         let at = way.connection.into_iter().chain(same_address).find(is_open).unwrap_or_else(|| {
@@ -62,6 +63,11 @@ impl Link {
             self.connections.len() - 1
         });
         self.connections[at].output.extend_from_slice(text.as_bytes());
+        Some(at)
+    }
+
+    pub(super) fn is_open(&self, connection: usize) -> bool {
+        !matches!(self.connections[connection].state, State::Closed)
     }
 
     /// Closes every connection.

@@ -1,0 +1,282 @@
+//! The scriptable SIP user agent of ladders and simulated conversations. It does not use the product's SIP parser.
+//!
+//! By itself it retransmits (RFC 3261 §17), keeps dialog state (§12), and answers challenges (§22) and OPTIONS. Its script
+//! takes all other messages, and decides what is sent.
+
+mod audio;
+mod dialog;
+mod digest;
+mod formats;
+mod link;
+mod message;
+mod text;
+mod transactions;
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use env::Network;
+use machine::Instant;
+use trunk::{Transport, Word as _};
+
+pub use audio::{Audio, Packet, Profile};
+pub use dialog::Dialog;
+pub use digest::credentials;
+pub use formats::Format;
+use link::{Link, Remote};
+pub use message::Message;
+pub use text::Text;
+use transactions::Transactions;
+
+/// A user agent at one address.
+pub struct Agent {
+    /// Where its new requests go.
+    pub server: SocketAddr,
+    /// The user in its From and Contact.
+    pub user: String,
+    /// Header fields of each of its initial INVITEs.
+    pub usual: Vec<String>,
+    /// A user name and its password.
+    pub account: Option<(String, String)>,
+    /// Methods that it answers with 200 by itself. OPTIONS is that outside a dialog, `OPTIONS in a dialog` inside.
+    pub automatic: Vec<&'static str>,
+    /// The media of its new dialogs.
+    pub profile: Profile,
+    /// The last OPTIONS outside a dialog.
+    pub last_probe: Option<Message>,
+    /// All its dialogs, also those that have ended.
+    pub dialogs: Vec<Dialog>,
+    /// Dialogs that others began and that the script has not taken yet.
+    pub new: VecDeque<usize>,
+    index: usize,
+    domain: &'static str,
+    link: Link,
+    transactions: Transactions,
+    counter: u32,
+    next_port: u16,
+    now: Instant,
+    log: Vec<String>,
+}
+
+impl Agent {
+    /// An agent that listens at `local`, and calls users of a domain at its server. Agents of one host differ in `index`.
+    pub fn new(
+        index: usize,
+        network: Arc<dyn Network>,
+        (transport, local): (Transport, SocketAddr),
+        (domain, server): (&'static str, SocketAddr),
+    ) -> Agent {
+        Agent {
+            server,
+            user: "+14155551234".to_owned(),
+            usual: Vec::new(),
+            account: None,
+            automatic: vec!["OPTIONS", "OPTIONS in a dialog"],
+            profile: Profile::default(),
+            last_probe: None,
+            dialogs: Vec::new(),
+            new: VecDeque::new(),
+            index,
+            domain,
+            link: Link::new(network, transport, local),
+            transactions: Transactions::default(),
+            counter: 0,
+            next_port: (41_000 + 1_000 * index) as u16,
+            now: Instant::ZERO,
+            log: Vec::new(),
+        }
+    }
+
+    /// Receives and retransmits. Returns a line for each message since the last call.
+    pub fn poll(&mut self, now: Instant) -> Vec<String> {
+        self.now = now;
+        for message in self.link.poll() {
+            self.receive(message);
+        }
+        for message in self.transactions.poll(now, &mut self.link) {
+            if let Some(index) = self.find(&message) {
+                self.dialogs[index].timed_out.push(message);
+            }
+        }
+        std::mem::take(&mut self.log)
+    }
+
+    /// Closes its connections.
+    pub fn disconnect(&mut self) {
+        self.link.disconnect();
+    }
+
+    /// From now on, a request whose connection closes before the final response is sent again on a new one.
+    pub fn resend_after_disconnect(&mut self) {
+        self.transactions.reconnects = true;
+    }
+
+    /// Whether the connection of a received message is still open. True for a datagram.
+    pub fn is_connected(&self, message: &Message) -> bool {
+        message.way.connection.is_none_or(|connection| self.link.is_open(connection))
+    }
+
+    /// Begins a dialog towards a user, and returns its index.
+    pub fn begin(&mut self, user: &str) -> usize {
+        let id = self.unique();
+        let target = format!("sip:{user}@{}", self.domain);
+        let local = format!("<sip:{}@{}>;tag=f{id}", self.user, self.domain);
+        let next_hop = Remote { address: self.server, connection: None };
+        let call_id = format!("{id}@{}", self.link.at.ip());
+        let dialog =
+            Dialog::new(call_id, [local, format!("<{target}>")], target, next_hop, self.open_audio());
+        self.dialogs.push(dialog);
+        self.dialogs.len() - 1
+    }
+
+    /// Binds a further media port.
+    pub fn open_audio(&mut self) -> Audio {
+        let local = SocketAddr::new(self.link.at.ip(), self.next_port);
+        self.next_port += 2;
+        Audio::new(self.link.network.as_ref(), local, self.profile.clone())
+    }
+
+    /// The next request of a dialog. An INVITE has an offer.
+    pub fn request(&mut self, index: usize, method: &str) -> Text {
+        let via = self.via();
+        let contact = self.contact();
+        let dialog = &mut self.dialogs[index];
+        let mut text = dialog.request(method, via, contact);
+        if method == "INVITE" && !dialog.has_remote_tag() {
+            for field in &self.usual {
+                text.set(field);
+            }
+        }
+        text
+    }
+
+    /// A response to the newest open request of a dialog. A 2xx to an offer has an answer.
+    pub fn response(&mut self, index: usize, status: u16) -> Text {
+        let contact = self.contact();
+        self.dialogs[index].response(status, contact)
+    }
+
+    /// Sends that response unchanged.
+    pub fn respond(&mut self, index: usize, status: u16) {
+        let response = self.response(index, status);
+        self.send(index, &response);
+    }
+
+    /// Sends a message of a dialog.
+    pub fn send(&mut self, index: usize, text: &Text) {
+        let (message, answered) = self.dialogs[index].record_sent(text);
+        if let Some(received) = answered {
+            self.transactions.set_reply(&received, message.clone());
+        }
+        self.log.push(format!("{} -> {}  {}", self.link.at, message.way.address, summary(&message)));
+        self.transactions.send(self.now, &mut self.link, message);
+    }
+
+    fn receive(&mut self, message: Message) {
+        let known = self.find(&message);
+        if self.transactions.absorb(&mut self.link, &message) {
+            if let Some(index) = known {
+                self.dialogs[index].follow_retransmission(&message);
+            }
+            return;
+        }
+        let kind = match (known, message.name()) {
+            (Some(_), "OPTIONS") => "OPTIONS in a dialog",
+            (_, name) => name,
+        };
+        if kind == "OPTIONS" {
+            self.last_probe = Some(message.clone());
+        } else {
+            self.log.push(format!("{} <- {}  {}", self.link.at, message.way.address, summary(&message)));
+        }
+        if self.automatic.contains(&kind) {
+            let tag = if message.has_to_tag() { "" } else { ";tag=o" };
+            let to = format!("{}{tag}", message.header("To"));
+            return self.reply(&message, &Text::response(200, &message, &to));
+        }
+        let index = match known {
+            Some(index) => index,
+            // An unanswered probe.
+            None if message.is_response() || kind == "OPTIONS" => return,
+            None => self.accept(&message),
+        };
+        self.transactions.complete(&message);
+        match message.status() {
+            Some(status) => self.receive_response(index, status, message),
+            None => self.dialogs[index].receive_request(message),
+        }
+    }
+
+    fn receive_response(&mut self, index: usize, status: u16, response: Message) {
+        if let Some(request) = self.dialogs[index].request_of(&response).cloned() {
+            if request.name() == "INVITE" && status >= 300 {
+                self.reply(&response, &Text::hop_by_hop("ACK", &request, response.header("To")));
+            }
+            let is_first = request.header("Authorization").is_empty()
+                && request.header("Proxy-Authorization").is_empty();
+            if let (401 | 407, true, Some((user, password))) = (status, is_first, self.account.clone()) {
+                // A retransmission may have got a challenge of its own.
+                if self.dialogs[index].complete(&response) {
+                    let mut again = Text::of(&request);
+                    again.set(&self.via());
+                    again.set(&format!("CSeq: {} {}", self.dialogs[index].cseq() + 1, request.name()));
+                    again.set(&response.credentials((&user, &password), request.name(), request.uri()));
+                    self.send(index, &again);
+                }
+                return;
+            }
+        }
+        self.dialogs[index].receive_response(status, response);
+    }
+
+    fn reply(&mut self, received: &Message, text: &Text) {
+        let reply = Message { text: text.to_string(), way: received.way };
+        self.link.send(reply.way, &reply.text);
+        self.transactions.set_reply(received, reply);
+    }
+
+    /// Begins the dialog of a request that was received.
+    fn accept(&mut self, request: &Message) -> usize {
+        let ends =
+            [format!("{};tag=t{}", request.header("To"), self.unique()), request.header("From").to_owned()];
+        let call_id = request.header("Call-ID").to_owned();
+        let dialog = Dialog::new(call_id, ends, String::new(), request.way, self.open_audio());
+        self.new.push_back(self.dialogs.len());
+        self.dialogs.push(dialog);
+        self.dialogs.len() - 1
+    }
+
+    fn find(&self, message: &Message) -> Option<usize> {
+        let call_id = message.header("Call-ID");
+        self.dialogs.iter().position(|dialog| dialog.call_id() == call_id)
+    }
+
+    fn unique(&mut self) -> String {
+        self.counter += 1;
+        format!("{}x{}", self.index, self.counter)
+    }
+
+    fn via(&mut self) -> String {
+        let transport = self.link.transport.word().to_ascii_uppercase();
+        let branch = self.unique();
+        format!("Via: SIP/2.0/{transport} {};rport;branch=z9hG4bK{branch}", self.link.at)
+    }
+
+    fn contact(&self) -> String {
+        match self.link.transport {
+            Transport::Udp => format!("Contact: <sip:{}@{}>", self.user, self.link.at),
+            other => format!("Contact: <sip:{}@{};transport={}>", self.user, self.link.at, other.word()),
+        }
+    }
+}
+
+fn summary(message: &Message) -> String {
+    format!(
+        "{} [{}] {} {}",
+        message.start(),
+        message.header("CSeq"),
+        message.formats(),
+        message.header("Warning")
+    )
+}

@@ -1,0 +1,120 @@
+//! Retransmissions of an agent, sent and received (RFC 3261 §17).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use machine::Instant;
+
+use super::link::Link;
+use super::message::Message;
+
+#[derive(Default)]
+pub(super) struct Transactions {
+    /// Whether a request is sent again when its connection has closed.
+    pub(super) reconnects: bool,
+    /// What was received, each with its last reply.
+    seen: BTreeMap<String, Option<Message>>,
+    pending: Vec<Pending>,
+}
+
+/// A request without a final response, or a final response to an INVITE without an ACK.
+struct Pending {
+    message: Message,
+    connection: Option<usize>,
+    /// Whether it is an INVITE that has got a provisional response.
+    is_proceeding: bool,
+    next: Instant,
+    interval: Duration,
+    end: Instant,
+}
+
+impl Transactions {
+    pub(super) fn send(&mut self, now: Instant, link: &mut Link, message: Message) {
+        let connection = link.send(message.way, &message.text);
+        let expects_reply = match message.status() {
+            Some(status) => status >= 200 && message.cseq().1 == "INVITE",
+            None => message.name() != "ACK",
+        };
+        if expects_reply {
+            let end = now + T1 * 64;
+            self.pending.push(Pending {
+                message,
+                connection,
+                is_proceeding: false,
+                next: now + T1,
+                interval: T1,
+                end,
+            });
+        }
+    }
+
+    /// Retransmits what is due. Returns the messages that have timed out.
+    pub(super) fn poll(&mut self, now: Instant, link: &mut Link) -> Vec<Message> {
+        let expired = self.pending.extract_if(.., |pending| pending.end <= now && !pending.is_proceeding);
+        let expired = expired.map(|pending| pending.message).collect();
+        for pending in self.pending.iter_mut().filter(|pending| pending.next <= now && now < pending.end) {
+            pending.interval = (pending.interval * 2).min(T2);
+            pending.next = now + pending.interval;
+            let is_repeated = match pending.connection {
+                _ if pending.message.is_response() => true,
+                Some(connection) => self.reconnects && !link.is_open(connection),
+                None => !pending.is_proceeding,
+            };
+            if is_repeated {
+                pending.connection = link.send(pending.message.way, &pending.message.text);
+            }
+        }
+        expired
+    }
+
+    /// Returns whether a message is a retransmission, and repeats its reply if so.
+    pub(super) fn absorb(&mut self, link: &mut Link, message: &Message) -> bool {
+        let key = key(message);
+        let Some(reply) = self.seen.get(&key) else {
+            self.seen.insert(key, None);
+            return false;
+        };
+        if let Some(reply) = reply {
+            link.send(message.way, &reply.text);
+        }
+        true
+    }
+
+    pub(super) fn set_reply(&mut self, received: &Message, reply: Message) {
+        self.seen.insert(key(received), Some(reply));
+    }
+
+    /// Ends the retransmissions that a received message replies to.
+    pub(super) fn complete(&mut self, received: &Message) {
+        let (number, method) = received.cseq();
+        self.pending.retain_mut(|pending| {
+            let sent = &pending.message;
+            if sent.header("Call-ID") != received.header("Call-ID") {
+                return true;
+            }
+            match (sent.status(), received.status()) {
+                (Some(_), None) if method == "ACK" => sent.cseq().0 != number,
+                // A later INVITE also shows that the response has arrived.
+                (Some(_), None) if method == "INVITE" => sent.cseq().0 >= number,
+                (None, Some(status)) if sent.cseq() == received.cseq() => {
+                    pending.is_proceeding = method == "INVITE";
+                    status < 200
+                }
+                _ => true,
+            }
+        });
+    }
+}
+
+/// What the retransmissions of a message have in common (§17.2.3).
+fn key(message: &Message) -> String {
+    if message.status().is_some_and(|status| !(200..300).contains(&status)) {
+        return message.text.clone();
+    }
+    let branch = message.header("Via").split(';').find(|parameter| parameter.starts_with("branch="));
+    [message.name(), branch.unwrap_or_default(), message.header("Call-ID"), message.header("CSeq")].join(" ")
+}
+
+/// RFC 3261 §17.1.1.1.
+const T1: Duration = Duration::from_millis(500);
+const T2: Duration = Duration::from_secs(4);
