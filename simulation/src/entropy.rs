@@ -1,11 +1,14 @@
 //! Seeded randomness: for the node through its seam, and for libraries that ask the system themselves.
 //!
 //! `getrandom` is interposed for the whole process: hash maps inside dependencies draw their keys through it,
-//! and their order would otherwise differ from run to run. One of the two places where `unsafe` is allowed.
+//! and their order would otherwise differ from run to run. So is `syscall`, through which ring draws keys and the
+//! nonces of signatures. One of the two places where `unsafe` is allowed.
 #![allow(unsafe_code)]
 
+use std::cell::Cell;
+use std::ffi::{c_long, c_void};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicPtr, AtomicU64, Ordering};
 
 use env::Entropy;
 use machine::Rng;
@@ -53,6 +56,56 @@ pub unsafe extern "C" fn getrandom(out: *mut u8, len: usize, flags: u32) -> isiz
         }
     }
     len as isize
+}
+
+thread_local! {
+    /// The seed of this thread's next `syscall(SYS_getrandom)`; `None`: use the system's entropy.
+    static SYSTEM_CALL_SEED: Cell<Option<u64>> = const { Cell::new(None) };
+}
+
+/// From now on `syscall(SYS_getrandom)` follows from `seed` on this thread.
+pub(crate) fn seed_system_call(seed: u64) {
+    SYSTEM_CALL_SEED.set(Some(seed));
+}
+
+/// Takes the place of the C library's function of this name. That is variadic, but Linux passes integer arguments in
+/// the same way to both kinds of function.
+///
+/// # Safety
+/// The arguments are valid for the system call, as the C library demands of its callers.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn syscall(
+    number: c_long,
+    arg1: *mut u8,
+    arg2: usize,
+    arg3: usize,
+    arg4: usize,
+    arg5: usize,
+    arg6: usize,
+) -> c_long {
+    // No `OnceLock`: waiting for one calls this function.
+    static ORIGINAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
+    if number == libc::SYS_getrandom
+        && arg2 > 0
+        && let Some(seed) = SYSTEM_CALL_SEED.get()
+    {
+        let mut rng = Rng::from_u64(seed);
+        SYSTEM_CALL_SEED.set(Some(rng.next_u64()));
+        // SAFETY: the first two arguments of `getrandom` are a writable buffer and its length.
+        rng.fill(unsafe { std::slice::from_raw_parts_mut(arg1, arg2) });
+        return arg2 as c_long;
+    }
+    let mut original = ORIGINAL.load(Ordering::Relaxed);
+    if original.is_null() {
+        // SAFETY: the name is a C string.
+        original = unsafe { libc::dlsym(libc::RTLD_NEXT, c"syscall".as_ptr()) };
+        assert!(!original.is_null(), "the C library is linked dynamically");
+        ORIGINAL.store(original, Ordering::Relaxed);
+    }
+    // SAFETY: this is the type of the C library's function.
+    let original: unsafe extern "C" fn(c_long, ...) -> c_long = unsafe { std::mem::transmute(original) };
+    // SAFETY: the arguments are passed on as they came. The kernel ignores those that the call does not have.
+    unsafe { original(number, arg1, arg2, arg3, arg4, arg5, arg6) }
 }
 
 /// SplitMix64.

@@ -6,6 +6,7 @@
 pub mod accounts;
 pub mod agent;
 mod branches;
+pub mod deployment;
 mod disk;
 mod eavesdropper;
 mod entropy;

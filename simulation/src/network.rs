@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::io;
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use env::{Batch, BoxFuture, Clock, Datagrams, Listener, Network, Outgoing, Strea
 use machine::{Instant, Rng};
 use tokio::sync::Notify;
 
+use crate::deployment::{self, Deployment};
 use crate::fault::Effects;
 use crate::guards::Guards;
 use crate::life::Life;
@@ -42,6 +43,8 @@ pub struct Wire {
     weather: Mutex<PacketFaults>,
     /// The outside port of each socket whose NAT has rebound.
     nat: Mutex<std::collections::BTreeMap<SocketAddr, u16>>,
+    /// Decides the routes. Without it, every address reaches every other.
+    deployment: OnceLock<Deployment>,
     pub(crate) effects: Arc<Effects>,
     pub(crate) lines: Mutex<Lines>,
     pub(crate) guards: Arc<Guards>,
@@ -59,6 +62,15 @@ pub struct Hop {
     pub to: SocketAddr,
     /// On which connection, if on one.
     pub line: Option<u64>,
+}
+
+impl Hop {
+    /// The same hop, with nodes and homes at their primary addresses.
+    pub(crate) fn with_primary_addresses(mut self) -> Hop {
+        self.from.set_ip(deployment::primary(self.from.ip()));
+        self.to.set_ip(deployment::primary(self.to.ip()));
+        self
+    }
 }
 
 #[derive(Default)]
@@ -211,10 +223,21 @@ impl Wire {
             tap,
             weather,
             nat: Mutex::default(),
+            deployment: OnceLock::new(),
             effects,
             lines,
             guards,
         })
+    }
+
+    /// Divides the wire into the networks of a deployment.
+    pub fn deploy(&self, deployment: Deployment) {
+        self.deployment.set(deployment).expect("a world has one deployment");
+    }
+
+    /// The source and the destination of a packet as its receiver sees them, or `None` if it has no route.
+    pub(crate) fn route(&self, from: SocketAddr, to: SocketAddr) -> Option<(SocketAddr, SocketAddr)> {
+        self.deployment.get().map_or(Some((from, to)), |deployment| deployment.route(from, to))
     }
 
     /// Delivers what is due, for as long as the world lasts.
@@ -341,6 +364,9 @@ impl Wire {
             self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
             return self.effects.harm(crate::fault::Kind::NatRebinding, &bytes);
         };
+        let Some((from, to)) = self.route(from, to) else {
+            return self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
+        };
         let mut weather = lock(&self.weather);
         if weather.is_fair() {
             drop(weather);
@@ -402,9 +428,12 @@ impl Wire {
 
     /// Whether a life's own machine has an address, judging by the listener there: a node that replaces another has its
     /// predecessor's.
-    pub(crate) fn is_at_home(&self, life: &Life, at: SocketAddr) -> bool {
-        let there = heard(&lock(&self.state).listeners, at, &self.guards);
-        there.is_some_and(|(node, _)| node == life.node())
+    pub(crate) fn is_at_home(&self, life: &Life, ip: IpAddr) -> bool {
+        let state = lock(&self.state);
+        [crate::plan::sip_of(ip), SocketAddr::new(ip, deployment::TLS_PORT)]
+            .into_iter()
+            .filter_map(|at| heard(&state.listeners, at, &self.guards))
+            .any(|(node, _)| node == life.node())
     }
 
     /// Removes the listener with this number from an address.
@@ -490,6 +519,10 @@ impl Network for MemoryNetwork {
         // Use an ephemeral port: a host does not dial from its listening port.
         let from = self.wire.free_port(SocketAddr::new(from.ip(), 0));
         self.wire.clone().dial_stream(self.life.clone(), from, to)
+    }
+
+    fn source_towards(&self, peer: SocketAddr) -> Option<IpAddr> {
+        self.wire.deployment.get()?.source_towards(crate::plan::node(self.life.node()), peer.ip())
     }
 }
 

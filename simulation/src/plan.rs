@@ -9,9 +9,10 @@ use std::time::Duration;
 use machine::{Instant, Rng};
 use peer::{Manner, Mix};
 use trunk::settings::{AuthMethod, Probe};
-use trunk::{Emergency, Gateway, Name, Resource, SipTarget, Trunk};
+use trunk::{Emergency, Gateway, Name, Resource, SipTarget, Transport, Trunk};
 
 use crate::accounts;
+use crate::deployment::{self, Deployment};
 use crate::fault::{self, Fault, Kind};
 use crate::manners::Choice;
 use crate::menus;
@@ -57,6 +58,8 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// The features of the world.
     pub variety: Variety,
+    /// The transports, networks and services of the cluster.
+    pub deployment: Deployment,
     /// Whether gateways address their callees by host name.
     pub named: bool,
     /// Whether floating addresses are on interfaces, each kept by its machine's guard.
@@ -162,6 +165,7 @@ impl Plan {
         }
         planned.take_ways(glare);
         if cut.only.is_none() {
+            planned.deployment = Deployment::of(seed);
             redirects::widen(&mut planned);
         }
         planned.faults = match cut.only {
@@ -177,6 +181,9 @@ impl Plan {
         // An older program knows no shards, and so many nodes are seldom all upgraded in time.
         let old = any(|kind| kind == Kind::RollingUpgrade) && (planned.shard_size == 0 || seed % 13 == 1);
         (planned.named, planned.guarded, planned.old) = (named, guarded, old);
+        if old {
+            planned.deployment = planned.deployment.for_old_program();
+        }
         redirects::lure(&mut planned);
         let busy = cut.only.is_none() && fault::is_busy(&planned);
         if busy {
@@ -354,6 +361,23 @@ impl Plan {
         }
     }
 
+    /// The transports and ports on which nodes and homes listen.
+    pub fn transports(&self) -> Vec<(Transport, u16)> {
+        let mut transports = vec![(Transport::Udp, 5060)];
+        if self.deployment.tcp || self.variety.tcp != 0 {
+            transports.push((Transport::Tcp, 5060));
+        }
+        if self.deployment.tls {
+            transports.push((Transport::Tls, deployment::TLS_PORT));
+        }
+        transports
+    }
+
+    /// Whether nodes and homes accept connections.
+    pub const fn has_streams(&self) -> bool {
+        self.variety.tcp != 0 || self.deployment.tcp || self.deployment.tls
+    }
+
     /// A node's configuration.
     pub fn config(&self, id: u64) -> node::NodeConfig {
         crate::scenario::config(self, id, node(id))
@@ -479,6 +503,7 @@ impl Default for Plan {
             calm: CALM,
             faults: Vec::new(),
             variety: Variety::plain(),
+            deployment: Deployment::default(),
             named: false,
             guarded: false,
             keep_floating_ms: 0,
@@ -570,9 +595,9 @@ pub fn node(id: u64) -> IpAddr {
     host(0, id as u8)
 }
 
-/// The node whose own address this is.
+/// The node whose own address this is, in any network.
 pub fn node_at(ip: IpAddr) -> Option<u64> {
-    match ip {
+    match deployment::primary(ip) {
         IpAddr::V4(ip) if ip.octets()[2] == 0 => Some(u64::from(ip.octets()[3])),
         _ => None,
     }

@@ -127,20 +127,16 @@ fn collect_panics() -> Arc<Mutex<Vec<String>>> {
 pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
     let links = |id: u64| std::net::SocketAddr::new(plan::node(id), 7000);
     let peers = (1..=plan.nodes).map(|node| env::Peer { node, at: links(node) }).collect();
-    let over: &[trunk::Transport] = match plan.variety.tcp {
-        0 => &[trunk::Transport::Udp],
-        _ => &[trunk::Transport::Udp, trunk::Transport::Tcp],
-    };
-    let listen = over.iter().map(|over| (*over, plan::sip_of(at))).collect();
+    let listen = plan.transports().into_iter().map(|(over, port)| (over, (at, port).into())).collect();
     let home = |place: u8| FloatingHome {
         name: Name::new(&format!("h{place}")).expect("a letter and a digit"),
         address: plan::home(place),
-        sip: over.iter().map(|over| (*over, 5060)).collect(),
+        sip: plan.transports(),
         media_ports: PortRange { first: 20_000, last: 20_999 },
         nodes: Vec::new(),
         region: None,
     };
-    NodeConfig {
+    let mut config = NodeConfig {
         domain: plan::DOMAIN.into(),
         media: at,
         even_threads: true,
@@ -158,7 +154,9 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
         // Making and reading files of the usual length would be a quarter of a world's work.
         segment_len: Some(4 << 20),
         ..NodeConfig::new(NodeId(id), &format!("n{id}"), listen)
-    }
+    };
+    plan.deployment.configure(&mut config);
+    config
 }
 
 fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> {
@@ -168,6 +166,8 @@ fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> 
     let (watch, ways) = (oracle.clone(), Mutex::new(PeerBehaviour::new(world.effects.clone())));
     let eavesdropper = plan.account().map(|_| Mutex::new(Eavesdropper::new(plan, world.wire.clone())));
     world.wire.watch(Arc::new(move |at, life, way, bytes| {
+        // Invariants know each node and home by one address.
+        let way = way.with_primary_addresses();
         let message = SipText::read(bytes);
         if let Some((eavesdropper, message)) = eavesdropper.as_ref().zip(message.as_ref()) {
             let found = eavesdropper.lock().unwrap_or_else(PoisonError::into_inner).sees(
@@ -209,10 +209,19 @@ fn peer_state(plan: &Plan, world: &mut World) -> Vec<Peer> {
     peers.collect()
 }
 
-async fn play(plan: &Plan, lines: bool) -> Run {
-    let floats: Vec<_> = (0..plan.homes).filter(|_| plan.guarded).map(plan::home).collect();
+/// The world of a plan, without nodes and peers.
+fn world(plan: &Plan, lines: bool) -> World {
+    crate::entropy::seed_system_call(plan.seed);
+    let guarded = if plan.guarded { plan.homes } else { 0 };
+    let floats = (0..guarded).flat_map(|place| plan.deployment.bound(plan::home(place)));
     let mut world = World::with((plan.seed, plan.timing), lines, floats);
     world.threads = plan.threads;
+    world.wire.deploy(plan.deployment);
+    world
+}
+
+async fn play(plan: &Plan, lines: bool) -> Run {
+    let mut world = world(plan, lines);
     let settled = accounts::settle(plan, &world);
     let oracle = oracle(plan, &world, settled.as_ref());
     let drift = |id: u64| plan.faults.iter().filter(move |it| it.who == crate::fault::Who::Node(id));

@@ -13,10 +13,11 @@ use env::{BoxFuture, Clock as _, Listener, Stream};
 use machine::Instant;
 use machine::museum::planted;
 
+use crate::deployment::is_server;
 use crate::fault::Kind;
 use crate::life::Life;
 use crate::network::{Hop, InTransit, Wire, lock, wake};
-use crate::plan::{is_peer, node_at, sip_of};
+use crate::plan::node_at;
 use crate::sip_text::{SipText, Start, message_start};
 
 /// Connections that wait to be accepted.
@@ -107,14 +108,18 @@ impl Wire {
     ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
             // A node's own address is its own, and a guarded one is its holder's.
-            let another = node_at(from.ip()).is_some() && !self.is_at_home(&life, sip_of(from.ip()));
+            let another = node_at(from.ip()).is_some() && !self.is_at_home(&life, from.ip());
             if another || !self.guards.has(life.node(), from.ip()) {
                 return Err(io::ErrorKind::AddrNotAvailable.into());
             }
+            let Some((source, destination)) = self.route(from, to) else {
+                self.clock.sleep_until(self.clock.now() + SYN_AGAIN * 31).await;
+                return Err(io::ErrorKind::TimedOut.into());
+            };
             let mut again = SYN_AGAIN;
             let backlog = loop {
                 self.clock.sleep_until(self.arrival()).await;
-                if let Some(backlog) = self.listener(to) {
+                if let Some(backlog) = self.listener(destination) {
                     break backlog;
                 }
                 if planted("unheld-address-refuses") {
@@ -139,7 +144,7 @@ impl Wire {
                 read_at: None,
             };
             let mut backlog = lock(&backlog);
-            backlog.streams.push_back((line, to, from));
+            backlog.streams.push_back((line, destination, source));
             wake(&mut backlog.waker);
             Ok(Box::new(near) as Box<dyn Stream>)
         })
@@ -157,7 +162,7 @@ impl Wire {
             if kind == Kind::TcpReset {
                 line.breaks(self);
             } else {
-                let peers = usize::from(!is_peer(line.ends[0].ip()));
+                let peers = usize::from(is_server(line.ends[0].ip()));
                 line.halves(self, peers);
             }
             true
@@ -255,7 +260,7 @@ impl MemoryStream {
         self.life.node() != 0
             && !self.life.is_over()
             && self.wire.guards.has(self.life.node(), self.local.ip())
-            && self.wire.is_at_home(&self.life, sip_of(self.local.ip()))
+            && self.wire.is_at_home(&self.life, self.local.ip())
     }
 
     /// The node has closed a peer's connection for what came on it, unless it gives up the address, too.
@@ -436,7 +441,7 @@ mod tests {
     /// RFC 6298 §5.5: the SYN is sent at 0, 1 and 3 s.
     #[tokio::test(start_paused = true)]
     async fn a_syn_to_a_floating_address_is_repeated_until_somebody_listens() {
-        let (world, to) = (World::new(1), sip_of(plan::home(0)));
+        let (world, to) = (World::new(1), plan::sip_of(plan::home(0)));
         let dialled = tokio::spawn(world.wire.clone().dial_stream(Life::of_peers(), plan::caller(0), to));
         tokio::time::sleep(Duration::from_secs(2)).await;
         let _listener = world.peers().network.listen(to).expect("a free address");

@@ -296,7 +296,7 @@ impl Shared {
             self.spawn.sleep_until(self.clock.now() + HANDSHAKE_PAUSE).await;
         }
         match self.tls.as_ref()?.accept(stream, self.sink.asks_certificate(peer)) {
-            Ok((stream, verified)) => Some((Box::new(stream), verified)),
+            Ok(accepted) => Some(accepted),
             Err(error) => {
                 tracing::warn!(%error, "cannot begin a handshake");
                 refused()
@@ -372,7 +372,7 @@ impl Shared {
         let Some(names) = &way.names else { return Ok((stream, FarEnd::Address)) };
         let tls = self.tls.as_ref().ok_or_else(|| io::Error::other("[sip.tls] is not set"))?;
         let (stream, proof) = tls.connect(stream, names, ours).await?;
-        Ok((Box::new(stream), FarEnd::Proved(proof, way.ours.clone())))
+        Ok((stream, FarEnd::Proved(proof, way.ours.clone())))
     }
 
     /// Logs why a connection can't be opened, as a rate-limited warning if an operator must act.

@@ -162,8 +162,8 @@ fn trouble(rng: &mut Rng, plan: &Plan, kind: Kind, faults: &mut Vec<Fault>) {
 /// Draws connection faults, if the world uses TCP, from a separate random stream.
 fn of_streams(plan: &Plan) -> Vec<Fault> {
     let mut rng = Rng::from_u64(plan.seed ^ STREAMS);
-    let count = match (plan.variety.tcp, Mood::of(plan)) {
-        (0, _) => 0,
+    let count = match (plan.has_streams(), Mood::of(plan)) {
+        (false, _) => 0,
         (_, Mood::Calm) => rng.below(3),
         (_, Mood::Orders) => 0,
         _ => 4 + rng.below(20),
@@ -173,7 +173,8 @@ fn of_streams(plan: &Plan) -> Vec<Fault> {
         let kind = if rng.below(3) == 0 { Kind::TcpReset } else { Kind::TcpHalfOpen };
         let from = FIRST + Duration::from_millis(rng.below(CALM.since(FIRST).as_millis() as u64 - 1_000));
         let until = (from + Duration::from_millis(rng.below(6_000))).min(CALM);
-        let who = if rng.below(3) == 0 { Who::All } else { Who::Peer(rng.below(peers) as usize) };
+        let hits_all = rng.below(3) == 0 || plan.variety.tcp == 0;
+        let who = if hits_all { Who::All } else { Who::Peer(rng.below(peers) as usize) };
         Fault { kind, from, until, who, amount: 300 + rng.below(3_000) as i64 }
     });
     faults.collect()

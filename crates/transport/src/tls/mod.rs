@@ -5,6 +5,7 @@
 mod budget;
 mod clients;
 mod credentials;
+mod handshake;
 mod names;
 mod network;
 mod pinned;
@@ -17,16 +18,16 @@ use std::sync::{Arc, Mutex};
 
 use env::{Clock, Stream};
 use machine::WallTime;
-use rustls::pki_types::CertificateDer;
 use rustls::{ClientConnection, ServerConnection};
 
 pub(crate) use budget::Budget;
 pub(crate) use clients::Verified;
 use credentials::Credentials;
 pub use credentials::{Authorities, ClientCertificate, TlsError, TlsFiles};
+pub use handshake::{Connected, Handshake};
 pub(crate) use names::Names;
 pub use network::TlsNetwork;
-pub(crate) use stream::TlsStream;
+use stream::TlsStream;
 
 pub use validity::{Validity, expires as certificate_ends};
 
@@ -39,6 +40,8 @@ pub struct Tls(Arc<Inner>);
 struct Inner {
     clock: Arc<dyn Clock>,
     credentials: Mutex<Arc<Credentials>>,
+    /// Replaces rustls in the simulation.
+    handshake: Option<Box<dyn Handshake>>,
 }
 
 impl fmt::Debug for Tls {
@@ -54,7 +57,20 @@ impl Tls {
     /// The certificate or key is missing, or they don't match.
     pub fn new(files: &TlsFiles, clock: Arc<dyn Clock>) -> Result<Tls, TlsError> {
         let credentials = Mutex::new(Arc::new(Credentials::read(files, &clock)?));
-        Ok(Tls(Arc::new(Inner { clock, credentials })))
+        Ok(Tls(Arc::new(Inner { clock, credentials, handshake: None })))
+    }
+
+    /// As [`Tls::new`], but connections are made by `handshake` instead of rustls. Only for the simulation.
+    ///
+    /// # Errors
+    /// As [`Tls::new`].
+    pub fn with_handshake(
+        files: &TlsFiles,
+        clock: Arc<dyn Clock>,
+        handshake: Box<dyn Handshake>,
+    ) -> Result<Tls, TlsError> {
+        let credentials = Mutex::new(Arc::new(Credentials::read(files, &clock)?));
+        Ok(Tls(Arc::new(Inner { clock, credentials, handshake: Some(handshake) })))
     }
 
     /// Uses these files for new connections; open connections continue.
@@ -94,11 +110,18 @@ impl Tls {
 
     /// Our side of a connection that a peer opened; its handshake is made as it is read. `asks`: a client certificate is
     /// requested even if none is required.
-    pub(crate) fn accept(&self, stream: Box<dyn Stream>, asks: bool) -> io::Result<(TlsStream, Verified)> {
+    pub(crate) fn accept(
+        &self,
+        stream: Box<dyn Stream>,
+        asks: bool,
+    ) -> io::Result<(Box<dyn Stream>, Verified)> {
         let verified = Verified::default();
+        if let Some(handshake) = &self.0.handshake {
+            return Ok((handshake.accept(stream), verified));
+        }
         let server = self.current().server(asks, verified.clone());
         let connection = server.and_then(ServerConnection::new).map_err(io::Error::other)?;
-        Ok((TlsStream::new(stream, connection.into()), verified))
+        Ok((Box::new(TlsStream::new(stream, connection.into())), verified))
     }
 
     /// Our side of a connection that we opened, once its peer has proved to have one of these names; and how.
@@ -107,13 +130,16 @@ impl Tls {
         stream: Box<dyn Stream>,
         names: &Names,
         ours: &ClientCertificate,
-    ) -> io::Result<(TlsStream, CertificateDer<'static>)> {
+    ) -> io::Result<Connected> {
+        if let Some(handshake) = &self.0.handshake {
+            return handshake.connect(stream, names.as_slice()).await;
+        }
         let (config, name) = self.current().client(names, ours)?;
         let connection = ClientConnection::new(config, name).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(stream, connection.into());
         stream.handshake().await?;
         let proof = stream.certificate().ok_or(io::ErrorKind::InvalidData)?;
-        Ok((stream, proof))
+        Ok((Box::new(stream), proof))
     }
 
     fn current(&self) -> Arc<Credentials> {

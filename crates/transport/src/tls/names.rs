@@ -58,6 +58,11 @@ impl Names {
         self.0.iter().filter_map(|name| ServerName::try_from(name.clone()).ok())
     }
 
+    /// All of them, as text.
+    pub(crate) fn as_slice(&self) -> &[String] {
+        &self.0
+    }
+
     /// Whether a verified certificate has one of these names.
     pub(crate) fn are_proved_by(&self, certificate: &CertificateDer<'_>) -> bool {
         let Ok(parsed) = ParsedCertificate::try_from(certificate) else { return false };

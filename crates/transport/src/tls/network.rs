@@ -38,7 +38,7 @@ impl Network for TlsNetwork {
         let (dialled, tls, names) = (self.network.dial(from, to), self.tls.clone(), self.names.clone());
         Box::pin(async move {
             let (stream, _) = tls.connect(dialled.await?, &names, &ClientCertificate::Node).await?;
-            Ok(Box::new(stream) as Box<dyn Stream>)
+            Ok(stream)
         })
     }
 }
@@ -55,6 +55,6 @@ impl Listener for TlsListener {
 
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Box<dyn Stream>>> {
         let stream = ready!(self.listener.poll_accept(cx))?;
-        Poll::Ready(self.tls.accept(stream, false).map(|(stream, _)| Box::new(stream) as Box<dyn Stream>))
+        Poll::Ready(self.tls.accept(stream, false).map(|(stream, _)| stream))
     }
 }
