@@ -71,10 +71,14 @@ impl Rule<'_> {
 /// What a rule has forwarded since it was inserted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    packets: u64,
-    bytes: u64,
-    g729_packets: u64,
-    last: Option<(Instant, u8, Position)>,
+    /// The number of packets.
+    pub packets: u64,
+    /// Their bytes, without IP and UDP headers.
+    pub bytes: u64,
+    /// The number of packets with G.729.
+    pub g729_packets: u64,
+    /// The arrival and the payload type of the last packet, and the state after it.
+    pub last: Option<(Instant, u8, Position)>,
 }
 
 impl Counters {

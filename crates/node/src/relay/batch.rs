@@ -7,18 +7,16 @@ use std::net::SocketAddr;
 use std::sync::MutexGuard;
 
 use machine::Instant;
-use media::{Component, GROWTH_MAX, Verdict};
+use media::{GROWTH_MAX, Transmit};
 use syscall::Ring;
 
 use super::kernel::Relayed;
 use super::sockets::SocketId;
 use super::stream::Open;
-use super::{Shared, lock};
+use super::{PACKET_MAX, Shared, lock};
 
 /// The most packets in a batch. An update of a session waits for at most one batch.
 pub(super) const BATCH_MAX: usize = 32;
-/// A larger datagram is no RTP of ours.
-const PACKET_MAX: usize = 8 * 1024;
 
 type Buffer = [u8; PACKET_MAX + GROWTH_MAX];
 
@@ -69,7 +67,7 @@ struct Pending<'a> {
     now: Instant,
     shared: &'a Shared,
     sessions: Vec<(&'a Open<'a>, MutexGuard<'a, Option<Relayed>>)>,
-    packets: Vec<(&'a Open<'a>, SocketId, SocketAddr, &'a [u8])>,
+    packets: Vec<(&'a Open<'a>, Transmit, &'a [u8])>,
 }
 
 impl<'a> Pending<'a> {
@@ -90,41 +88,23 @@ impl<'a> Pending<'a> {
 
     /// Gives a packet to the session that was locked last, and keeps it if it is to be forwarded.
     fn judge(&mut self, which: SocketId, (from, length): (SocketAddr, usize), buffer: &'a mut [u8]) {
-        let (now, shared) = (self.now, self.shared);
         let Some((stream, session)) = self.sessions.last_mut() else { return };
         let Some(session) = session.as_mut() else { return };
-        let has_rules = session.has_rules();
-        if has_rules && which.component() == Component::Rtp && session.knows(which.side(), from.ip()) {
-            session.withdraw(shared, which.side());
-        }
-        let verdict = session.received(now, which.side(), which.component(), from, buffer, length);
-        if has_rules {
-            session.withdraw_outdated(shared);
-        }
-        while let Some(event) = session.poll_event() {
-            lock(&shared.events).push(event);
-        }
-        if let Some(sound) = &shared.sound
-            && let Some(copy) = session.poll_captured()
+        let step = stream.step(self.now, self.shared);
+        if let Some(transmit) = step.receive(session, which.side(), which.component(), from, buffer, length)
+            && let Some(packet) = buffer.get(..transmit.length)
         {
-            sound.keep(from, &copy);
-        }
-        if let Verdict::Forward { to, length } = verdict
-            && let Some(packet) = buffer.get(..length)
-            && (session.is_unleased() || !shared.is_mute(now, stream.ip(which.across().side())))
-        {
-            self.packets.push((stream, which.across(), to, packet));
+            self.packets.push((stream, transmit, packet));
         }
     }
 
     /// Sends the packets, then what processors have generated, and unlocks the sessions.
     fn send(&mut self, ring: &mut Ring, spare: &mut [u8]) {
-        ring.send(
-            self.packets.drain(..).map(|(stream, which, to, packet)| stream.datagram(which, to, packet)),
-        );
+        ring.send(self.packets.drain(..).map(|(stream, transmit, packet)| stream.datagram(transmit, packet)));
         for (stream, mut session) in self.sessions.drain(..) {
-            if let Some(session) = session.as_mut().filter(|it| it.is_processed()) {
-                stream.flush(self.now, self.shared, session, (ring, spare));
+            if let Some(session) = session.as_mut() {
+                let step = stream.step(self.now, self.shared);
+                step.flush(session, spare, |transmit, packet| ring.send([stream.datagram(transmit, packet)]));
             }
         }
     }

@@ -4,22 +4,22 @@
 //! removed before its session changes, and inserted again once the peer sends steadily.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ebpf::{Clocks, Counters, Forwarder, Lease};
+use ebpf::{Counters, Lease};
 use env::{Clock, RULE_LIFE, RelaySide};
 use machine::Instant;
 use media::{Offload, RelaySession};
 
-use super::{Shared, lock};
+use super::{RuleTable, Shared, lock};
 
 /// The kernel path of a relay.
 pub(super) struct Kernel {
-    forwarder: Mutex<Forwarder>,
+    forwarder: Mutex<Box<dyn RuleTable>>,
     clock: Arc<dyn Clock>,
     /// The addresses that no other node can hold.
     own: BTreeSet<IpAddr>,
@@ -28,7 +28,7 @@ pub(super) struct Kernel {
 }
 
 impl Kernel {
-    pub fn new(forwarder: Forwarder, clock: Arc<dyn Clock>, own: BTreeSet<IpAddr>) -> Kernel {
+    pub fn new(forwarder: Box<dyn RuleTable>, clock: Arc<dyn Clock>, own: BTreeSet<IpAddr>) -> Kernel {
         Kernel {
             forwarder: forwarder.into(),
             clock,
@@ -50,15 +50,11 @@ impl Kernel {
         *lock(&self.paid_until) = ends;
     }
 
-    fn clocks(&self) -> Clocks {
-        Clocks::compare(|| self.clock.now())
-    }
-
     /// Gives the kernel the present lease of each address.
     pub fn renew(&self, shared: &Shared) {
         let mut forwarder = lock(&self.forwarder);
         let now = self.clock.now();
-        forwarder.renew(self.clocks(), |local| lease(shared, now, local, self.own.contains(&local)));
+        forwarder.renew(&*self.clock, &|local| lease(shared, now, local, self.own.contains(&local)));
     }
 }
 
@@ -74,7 +70,7 @@ fn lease(shared: &Shared, now: Instant, local: IpAddr, is_own: bool) -> Lease {
 }
 
 /// A session with the rules of its two sides.
-pub(super) struct Relayed {
+pub struct Relayed {
     session: RelaySession,
     rules: [Option<Box<Rule>>; 2],
     /// Whether its thread may have connected a socket.
@@ -91,11 +87,11 @@ struct Rule {
 }
 
 impl Relayed {
-    pub const fn new(session: RelaySession) -> Relayed {
+    pub(super) const fn new(session: RelaySession) -> Relayed {
         Relayed { session, rules: [None, None], may_be_connected: false }
     }
 
-    pub const fn note_connected(&mut self) {
+    pub(super) const fn note_connected(&mut self) {
         self.may_be_connected = true;
     }
 
@@ -111,11 +107,11 @@ impl Relayed {
 
     /// Whether the kernel forwards any of the stream.
     #[inline]
-    pub const fn has_rules(&self) -> bool {
+    pub(super) const fn has_rules(&self) -> bool {
         !matches!(self.rules, [None, None])
     }
 
-    pub fn has_rule(&mut self, side: RelaySide) -> bool {
+    fn has_rule(&mut self, side: RelaySide) -> bool {
         self.rule(side).is_some()
     }
 
@@ -134,7 +130,7 @@ impl Relayed {
     }
 
     /// Removes the rule of a side.
-    pub fn withdraw(&mut self, shared: &Shared, side: RelaySide) {
+    pub(super) fn withdraw(&mut self, shared: &Shared, side: RelaySide) {
         let Some((kernel, rule)) = shared.kernel.get().zip(self.rule(side).take()) else { return };
         kernel.rules.fetch_sub(1, Ordering::Relaxed);
         let counters = lock(&kernel.forwarder).remove(rule.offload.receiver);
@@ -144,12 +140,12 @@ impl Relayed {
     }
 
     /// Removes both rules.
-    pub fn withdraw_all(&mut self, shared: &Shared) {
+    pub(super) fn withdraw_all(&mut self, shared: &Shared) {
         SIDES.into_iter().for_each(|side| self.withdraw(shared, side));
     }
 
     /// Removes the rules that the session would not give any more, as after a peer has moved.
-    pub fn withdraw_outdated(&mut self, shared: &Shared) {
+    pub(super) fn withdraw_outdated(&mut self, shared: &Shared) {
         for side in SIDES {
             if self
                 .rule(side)
@@ -162,9 +158,29 @@ impl Relayed {
         }
     }
 
+    /// Moves the session's events to the relay's queue.
+    #[inline]
+    pub(super) fn report_events(&mut self, shared: &Shared) {
+        while let Some(event) = self.session.poll_event() {
+            lock(&shared.events).push(event);
+        }
+    }
+
+    /// The peer that a side's RTP socket should be connected to: a steady one for which the kernel has no rule.
+    pub fn peer_to_connect(&mut self, now: Instant, side: RelaySide) -> Option<SocketAddr> {
+        if self.has_rule(side) { None } else { self.session.steady(now, side) }
+    }
+
     /// Detects silence, replaces rules whose route or paid time has changed, and gives steady sides one.
     pub fn sweep(&mut self, shared: &Shared, now: Instant) {
-        let Some(kernel) = shared.kernel.get() else { return self.session.handle_timeout(now) };
+        match shared.kernel.get() {
+            Some(kernel) => self.sweep_with_rules(shared, kernel, now),
+            None => self.session.handle_timeout(now),
+        }
+        self.report_events(shared);
+    }
+
+    fn sweep_with_rules(&mut self, shared: &Shared, kernel: &Kernel, now: Instant) {
         let is_due = self.rules.iter().flatten().any(|it| now.since(it.read_at) >= READ_EVERY);
         if is_due || self.session.poll_timeout().is_some_and(|at| at <= now) {
             self.read(shared);
@@ -190,7 +206,7 @@ impl Relayed {
     }
 
     /// Gives both sides a rule before any packet has come: an earlier process may still be forwarding them.
-    pub fn adopt(&mut self, shared: &Shared, now: Instant) {
+    pub(super) fn adopt(&mut self, shared: &Shared, now: Instant) {
         SIDES.into_iter().for_each(|side| self.insert(shared, now, side));
     }
 
@@ -210,9 +226,7 @@ impl Relayed {
         let mut forwarder = lock(&kernel.forwarder);
         let Some(interface) = forwarder.route(now, &offload) else { return };
         let has_lease = forwarder.has_sender(offload.sender.ip());
-        if forwarder
-            .insert(kernel.clocks(), (&offload, interface), self.session.position(side), until)
-            .is_ok()
+        if forwarder.insert(&*kernel.clock, (&offload, interface), self.session.position(side), until).is_ok()
         {
             kernel.rules.fetch_add(1, Ordering::Relaxed);
             *self.rule(side) = Some(Box::new(Rule {

@@ -12,9 +12,12 @@ mod attachments;
 mod batch;
 mod kernel;
 mod prompts;
+mod rule_table;
 mod shard;
+mod shared;
 mod sockets;
 mod sound;
+mod steps;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -23,8 +26,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use env::{
     Attachment, AttachmentServices, Clock, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId,
@@ -33,12 +36,15 @@ use env::{
 use machine::Instant;
 use media::RelaySession;
 
-use kernel::{Kernel, Relayed};
+pub use kernel::Relayed;
 use prompts::Prompts;
-pub use prompts::read as read_prompt;
+pub use prompts::{decode as decode_prompt, read as read_prompt};
+pub use rule_table::RuleTable;
 use shard::{Shard, Slot};
+pub use shared::Shared;
 use sockets::Sockets;
 pub use sound::Sound;
+pub use steps::{PACKET_MAX, PLAYBACK_INTERVAL, SWEEP, SharedSession, Step, next_playback};
 
 /// A media relay of one or more threads.
 pub struct SocketRelay {
@@ -55,35 +61,6 @@ pub struct SocketRelay {
     /// The reason why there is no kernel path.
     no_kernel: String,
 }
-
-/// The state that all threads and the control side share.
-#[derive(Default)]
-struct Shared {
-    events: Mutex<Vec<RelayEvent>>,
-    /// The end of the lease, in nanoseconds of the node's clock.
-    until: AtomicU64,
-    /// The local addresses that go on without a lease.
-    except: Mutex<Exempt>,
-    /// The RTP capture buffer, if capture is on.
-    sound: Option<Arc<Sound>>,
-    consumers: attachments::Consumers,
-    kernel: OnceLock<Kernel>,
-}
-
-impl Shared {
-    /// Whether sockets on this address must not forward packets.
-    fn is_mute(&self, now: Instant, local: IpAddr) -> bool {
-        now.as_nanos() >= self.until.load(Ordering::Relaxed) && !lock(&self.except).forwards(local)
-    }
-
-    /// Whether they may send prompts and tones.
-    fn may_play(&self, now: Instant, local: IpAddr) -> bool {
-        now.as_nanos() < self.until.load(Ordering::Relaxed) || lock(&self.except).own.contains(&local)
-    }
-}
-
-/// A session shared by the control side and a thread; `None` once its entry is removed.
-type SharedSession = Arc<Mutex<Option<Relayed>>>;
 
 /// An entry as the control side knows it.
 #[derive(Clone)]
@@ -114,7 +91,7 @@ impl SocketRelay {
         clock: Arc<dyn Clock>,
         sound: Option<Arc<Sound>>,
     ) -> io::Result<SocketRelay> {
-        let shared = Arc::new(Shared { until: AtomicU64::new(u64::MAX), sound, ..Shared::default() });
+        let shared = Shared::new(sound);
         let start = |name: &str| {
             let start =
                 |number| Shard::start(format!("{name}-{number}"), Arc::clone(&clock), Arc::clone(&shared));
@@ -145,7 +122,7 @@ impl SocketRelay {
 
     /// Sets what stores recordings and connects streams.
     pub fn with_services(self, services: Arc<dyn AttachmentServices>) -> SocketRelay {
-        self.shared.consumers.services.get_or_init(|| services);
+        self.shared.set_services(services);
         self
     }
 
@@ -156,7 +133,7 @@ impl SocketRelay {
         own: BTreeSet<IpAddr>,
     ) -> SocketRelay {
         match forwarder {
-            Ok(it) => _ = self.shared.kernel.get_or_init(|| Kernel::new(it, Arc::clone(&self.clock), own)),
+            Ok(forwarder) => self.shared.set_kernel(Box::new(forwarder), Arc::clone(&self.clock), own),
             Err(why) => self.no_kernel = why,
         }
         self
@@ -189,19 +166,17 @@ impl SocketRelay {
             _ => Arc::new(Sockets::bind(&entry, old.map(|old| &*old.sockets), &self.floating)?),
         };
         let (now, is_costly) = (self.clock.now(), entry.audio.as_ref().is_some_and(|it| it.is_costly()));
+        let step = sockets.step(now, &self.shared, id);
         let session = match old {
             Some(old) if keep_session => {
                 if let Some(session) = lock(&old.session).as_mut() {
-                    session.withdraw_all(&self.shared);
-                    session.update(now, entry);
+                    step.update(session, entry);
                 }
                 Arc::clone(&old.session)
             }
             old => {
                 old.into_iter().for_each(|old| drop(self.end(id, old)));
-                let session = RelaySession::new(now, id, entry);
-                let session = if self.shared.sound.is_some() { session.with_capture() } else { session };
-                Arc::new(Mutex::new(Some(Relayed::new(session))))
+                step.begin(entry)
             }
         };
         let state = lock(&session).as_mut().map(|it| (it.is_processed(), it.take_connected()));
@@ -247,28 +222,18 @@ impl SocketRelay {
 
     /// Ends a session with its files and streams. Its thread drops any further packets.
     fn end(&self, id: RelayId, installed: &Installed) -> Option<Relayed> {
-        let mut session = lock(&installed.session).take()?;
-        session.withdraw_all(&self.shared);
-        if installed.is_processed {
-            session.detach_all(self.clock.now());
-            self.deliver(id, installed, &mut session);
-            self.shared.consumers.close(id, 0..=u16::MAX);
-        }
-        Some(session)
+        self.step(id, installed).end(&installed.session)
     }
 
-    fn deliver(&self, id: RelayId, installed: &Installed, session: &mut RelaySession) {
-        let is_mute = self.shared.is_mute(self.clock.now(), installed.sockets.ip(RelaySide::Ingress));
-        self.shared.consumers.deliver(id, session, is_mute && !session.is_unleased());
+    fn step(&self, id: RelayId, installed: &Installed) -> Step<'_> {
+        installed.sockets.step(self.clock.now(), &self.shared, id)
     }
 
     /// Changes a session, and moves it to a codec thread if it needs one from now on.
     fn change(&self, id: RelayId, change: impl FnOnce(&mut RelaySession, Instant)) -> Option<Installed> {
         let installed = lock(&self.entries).get(&id).cloned()?;
         let is_processed = lock(&installed.session).as_mut().map(|session| {
-            session.withdraw_all(&self.shared);
-            change(session, self.clock.now());
-            self.deliver(id, &installed, session);
+            self.step(id, &installed).change(session, change);
             session.is_processed()
         })?;
         if installed.is_processed == is_processed {
@@ -341,10 +306,7 @@ impl Relay for SocketRelay {
         let Some(installed) = self.change(id, |session, now| session.attach(now, number, attachment)) else {
             return;
         };
-        match attachment {
-            Some(it) => attachments::Consumers::open(&self.shared, (id, number), &installed.session, it),
-            None => self.shared.consumers.close(id, number..=number),
-        }
+        self.shared.set_consumer(id, number, &installed.session, attachment);
     }
 
     fn set_paused(&self, id: RelayId, is_paused: bool) {
@@ -356,30 +318,24 @@ impl Relay for SocketRelay {
     }
 
     fn poll_events(&self, events: &mut Vec<RelayEvent>) {
-        events.append(&mut lock(&self.shared.events));
+        self.shared.poll_events(events);
     }
 
     fn send_until(&self, until: Instant, except: Exempt) {
-        *lock(&self.shared.except) = except;
-        self.shared.until.store(until.as_nanos(), Ordering::SeqCst);
-        self.shared.kernel.get().into_iter().for_each(|it| it.renew(&self.shared));
+        self.shared.send_until(until, except);
     }
 
     fn kernel_rules(&self) -> Result<usize, String> {
-        self.shared.kernel.get().ok_or_else(|| self.no_kernel.clone())?.rules()
+        self.shared.kernel_rules().ok_or_else(|| self.no_kernel.clone())?
     }
 
     fn adopt_rules(&self) {
-        let Some(kernel) = self.shared.kernel.get() else { return };
         let sessions: Vec<_> = lock(&self.entries).values().map(|it| Arc::clone(&it.session)).collect();
-        for session in sessions {
-            lock(&session).iter_mut().for_each(|it| it.adopt(&self.shared, self.clock.now()));
-        }
-        kernel.start();
+        self.shared.adopt_rules(self.clock.now(), &sessions);
     }
 
     fn set_paid_until(&self, ends: BTreeMap<u64, Instant>) {
-        self.shared.kernel.get().into_iter().zip([ends]).for_each(|(it, ends)| it.set_paid_until(ends));
+        self.shared.set_paid_until(ends);
     }
 }
 

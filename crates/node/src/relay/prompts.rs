@@ -57,8 +57,7 @@ impl Prompts {
         let mut playing = lock(&self.playing);
         playing.retain(|_, prompt| prompt.strong_count() > 0);
         playing.get(&audio.digest).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let octets = audio.pieces.iter().flat_map(|piece| piece.iter());
-            let prompt: Prompt = octets.map(|octet| media::decode(Law::Mu, *octet)).collect();
+            let prompt = decode(audio);
             playing.insert(audio.digest, Arc::downgrade(&prompt));
             prompt
         })
@@ -79,6 +78,12 @@ impl Prompts {
         known.insert(name.to_owned(), (changed, Arc::clone(&prompt)));
         Ok(prompt)
     }
+}
+
+/// Decodes an uploaded prompt.
+pub fn decode(audio: &UploadedAudio) -> Prompt {
+    let octets = audio.pieces.iter().flat_map(|piece| piece.iter());
+    octets.map(|octet| media::decode(Law::Mu, *octet)).collect()
 }
 
 /// Reads a sound file.

@@ -21,16 +21,12 @@ use syscall::Ring;
 use super::batch::{BATCH_MAX, Batch};
 use super::sockets::{SocketId, Sockets};
 use super::stream::Stream;
-use super::{Shared, SharedSession, lock};
+use super::{PLAYBACK_INTERVAL, SWEEP, Shared, SharedSession, lock, next_playback};
 
 /// The number of sockets that one wake-up serves before it checks the mailbox.
 const EVENTS_MAX: usize = 512;
 /// More than this many packets cannot wait on a socket.
 const BACKLOG_MAX: usize = 4096;
-/// The interval between checks for silence.
-const SWEEP: Duration = Duration::from_millis(250);
-/// The interval between playback packets.
-const PLAYBACK_INTERVAL: Duration = Duration::from_millis(20);
 /// The pause of a busy thread, which is the most delay that it adds.
 const PAUSE: Duration = Duration::from_millis(1);
 /// The epoll key of the mailbox.
@@ -202,13 +198,7 @@ impl Worker {
             }
             if !self.playing.is_empty() && (now >= play_at || play_at > now + PLAYBACK_INTERVAL) {
                 self.play(now, &mut batch);
-                // Keep a fixed rate, unless the thread was stalled.
-                let next = play_at + PLAYBACK_INTERVAL;
-                play_at = if (now..now + PLAYBACK_INTERVAL).contains(&next) {
-                    next
-                } else {
-                    now + PLAYBACK_INTERVAL
-                };
+                play_at = next_playback(now, play_at);
             }
             if now >= sweep_at {
                 self.sweep(now, &mut batch);
@@ -267,33 +257,14 @@ impl Worker {
             let Some(Some(served)) = streams.get(*index) else { return false };
             let mut session = lock(served.session());
             let Some((stream, session)) = served.open().zip(session.as_mut()) else { return false };
-            let side = session.playback_side();
-            if let Some(side) = side {
-                let is_mute = !session.is_unleased() && !shared.may_play(now, stream.ip(side));
-                // A processor sends whatever the player gives it.
-                while let Some((to, length)) = (!is_mute || !session.is_processed())
-                    .then(|| session.poll_playback(now, buffer))
-                    .flatten()
-                {
-                    if let Some(packet) = buffer.get(..length).filter(|_| !is_mute) {
-                        ring.send([stream.datagram(SocketId::rtp(side), to, packet)]);
-                    }
-                }
-            }
-            if session.is_processed() {
-                session.tick(now);
-                stream.flush(now, shared, session, (ring, buffer));
-            }
-            while let Some(event) = session.poll_event() {
-                lock(&shared.events).push(event);
-            }
-            side.is_some() || session.is_processed()
+            let step = stream.step(now, shared);
+            step.play(session, buffer, |transmit, packet| ring.send([stream.datagram(transmit, packet)]))
         });
     }
 
     /// Lets every session detect silence, and gives steady peers a rule or a connected socket.
     fn sweep(&mut self, now: Instant, batch: &mut Batch) {
-        self.shared.kernel.get().into_iter().for_each(|it| it.renew(&self.shared));
+        self.shared.renew_kernel_leases();
         for index in 0..self.streams.len() {
             let Some(Some(stream)) = self.streams.get_mut(index) else { continue };
             let is_new = stream.take_new();
@@ -301,12 +272,8 @@ impl Worker {
                 None => continue,
                 Some(session) => {
                     session.sweep(&self.shared, now);
-                    while let Some(event) = session.poll_event() {
-                        lock(&self.shared.events).push(event);
-                    }
-                    let steady = [RelaySide::Ingress, RelaySide::Egress].map(|side| {
-                        (side, session.steady(now, side).filter(|_| !is_new && !session.has_rule(side)))
-                    });
+                    let steady = [RelaySide::Ingress, RelaySide::Egress]
+                        .map(|side| (side, if is_new { None } else { session.peer_to_connect(now, side) }));
                     if steady.iter().any(|(_, peer)| peer.is_some()) {
                         session.note_connected();
                     }

@@ -6,10 +6,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 
-use env::{RelayEntry, RelaySide};
+use env::{RelayEntry, RelayId, RelaySide};
+use machine::Instant;
 use media::Component;
 use socket2::{Domain, Protocol, Socket, Type};
 
+use super::{Shared, Step};
 use crate::world::bind_early;
 
 /// One of a stream's sockets, by number.
@@ -47,11 +49,6 @@ impl SocketId {
 
     pub(super) fn component(self) -> Component {
         if self.0 & 1 == 0 { Component::Rtp } else { Component::Rtcp }
-    }
-
-    /// The same component on the other side.
-    pub(super) fn across(self) -> SocketId {
-        SocketId(self.0 ^ 2)
     }
 }
 
@@ -91,9 +88,9 @@ impl Sockets {
         (self.ingress.local, self.egress.local) == (entry.ingress.local, entry.egress.local)
     }
 
-    /// The address that those of a side are bound to.
-    pub(super) fn ip(&self, side: RelaySide) -> IpAddr {
-        if side == RelaySide::Ingress { self.ingress.local.ip() } else { self.egress.local.ip() }
+    /// The context for a step of the stream that has these sockets.
+    pub(super) fn step<'a>(&self, now: Instant, shared: &'a Shared, id: RelayId) -> Step<'a> {
+        Step { now, shared, id, ingress: self.ingress.local.ip(), egress: self.egress.local.ip() }
     }
 
     /// One of them.

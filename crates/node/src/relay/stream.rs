@@ -4,19 +4,19 @@
 //! packet. Every packet is still sent to the address in the verdict, and the socket is disconnected when the peer stops sending or the
 //! entry changes.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::BorrowedFd;
 use std::sync::{Arc, Mutex, Weak};
 
 use env::{RelayId, RelaySide};
 use machine::Instant;
-use media::{Component, RelaySession};
+use media::{Component, Transmit};
 use rustix::net::{connect, connect_unspec};
-use syscall::{Destination, Ring};
+use syscall::Destination;
 
 use super::kernel::Relayed;
 use super::sockets::{SocketId, Sockets};
-use super::{Shared, SharedSession};
+use super::{Shared, SharedSession, Step};
 
 pub(super) struct Stream {
     id: RelayId,
@@ -93,8 +93,8 @@ impl<'a> Open<'a> {
         &self.stream.session
     }
 
-    pub fn ip(&self, side: RelaySide) -> IpAddr {
-        self.sockets.ip(side)
+    pub fn step<'b>(&self, now: Instant, shared: &'b Shared) -> Step<'b> {
+        self.sockets.step(now, shared, self.stream.id)
     }
 
     /// A socket, and the only address that it receives from, if it is connected.
@@ -107,34 +107,14 @@ impl<'a> Open<'a> {
         (self.sockets.at(which), peer)
     }
 
-    /// A packet in the form that a [`Ring`] sends.
+    /// A packet in the form that a [`syscall::Ring`] sends.
     pub fn datagram<'b>(
         &'b self,
-        which: SocketId,
-        to: SocketAddr,
+        transmit: Transmit,
         packet: &'b [u8],
     ) -> (BorrowedFd<'b>, Destination, &'b [u8]) {
-        let (socket, peer) = self.socket(which);
+        let Transmit { side, component, to, .. } = transmit;
+        let (socket, peer) = self.socket(SocketId::of(side, component));
         (socket, if peer == Some(to) { Destination::Connected } else { Destination::Address(to) }, packet)
-    }
-
-    /// Sends what a session's processor has generated, and hands over what it has for files and streams.
-    pub fn flush(
-        &self,
-        now: Instant,
-        shared: &Shared,
-        session: &mut RelaySession,
-        (ring, buffer): (&mut Ring, &mut [u8]),
-    ) {
-        let is_mute = |side| shared.is_mute(now, self.ip(side));
-        while let Some(it) = session.poll_transmit(now, buffer) {
-            if let Some(packet) =
-                buffer.get(..it.length).filter(|_| session.is_unleased() || !is_mute(it.side))
-            {
-                ring.send([self.datagram(SocketId::of(it.side, it.component), it.to, packet)]);
-            }
-        }
-        let is_mute = !session.is_unleased() && is_mute(RelaySide::Ingress);
-        shared.consumers.deliver(self.stream.id, session, is_mute);
     }
 }
