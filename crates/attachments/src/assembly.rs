@@ -2,7 +2,8 @@
 //!
 //! A part is `parts/NAME/OFFSET-FRAMES`, with `~` for each `/` of the name. It holds stereo frames of 16 bits at 8 kHz.
 
-use std::io::{self, BufWriter, Read as _, Seek as _, Write};
+use std::io::{self, BufWriter, Read, Seek, Write};
+use std::path::Path;
 
 use codec::StereoOpus;
 use ogg::{PacketWriteEndInfo, PacketWriter};
@@ -42,27 +43,48 @@ impl Part {
 }
 
 /// Writes the file unless it exists, and then deletes the parts. Two nodes may do this at once: one that misses a part gives up.
-pub(crate) fn assemble(store: &dyn Store, name: &str, scratch: &std::path::Path) -> io::Result<()> {
+pub(crate) fn assemble(store: &dyn Store, name: &str, scratch: Option<&Path>) -> io::Result<()> {
     let parts = Part::all(store, name)?;
     if !parts.is_empty() && store.get(name)?.is_none() {
-        let (mut file, frames) =
-            (tempfile::tempfile_in(scratch)?, parts.iter().map(Part::end).max().unwrap_or(0));
-        let mut out = BufWriter::new(&file);
-        if name.ends_with(".opus") {
-            let mut opus = OggOpus::new(&mut out)?;
-            join(store, &parts, &mut opus)?;
-            opus.finish(frames)?;
-        } else {
-            out.write_all(&wave_header(frames))?;
-            join(store, &parts, &mut out)?;
+        match scratch {
+            Some(directory) => store_file(store, name, &parts, tempfile::tempfile_in(directory)?)?,
+            None => store_file(store, name, &parts, io::Cursor::new(Vec::new()))?,
         }
-        out.into_inner().map_err(io::IntoInnerError::into_error)?;
-        let length = file.stream_position()?;
-        file.rewind()?;
-        store.put(name, &mut file, length)?;
     }
     Deletion::new(store).delete_parts(&folder_of(name));
     Ok(())
+}
+
+/// The audio in the stored parts of a recording, as it goes into the file: stereo frames of 16 bits, little-endian.
+///
+/// # Errors
+/// The storage fails.
+pub fn join_parts(store: &dyn Store, name: &str) -> io::Result<Vec<u8>> {
+    let mut audio = Vec::new();
+    join(store, &Part::all(store, name)?, &mut audio)?;
+    Ok(audio)
+}
+
+fn store_file(
+    store: &dyn Store,
+    name: &str,
+    parts: &[Part],
+    mut file: impl Read + Write + Seek,
+) -> io::Result<()> {
+    let frames = parts.iter().map(Part::end).max().unwrap_or(0);
+    let mut out = BufWriter::new(&mut file);
+    if name.ends_with(".opus") {
+        let mut opus = OggOpus::new(&mut out)?;
+        join(store, parts, &mut opus)?;
+        opus.finish(frames)?;
+    } else {
+        out.write_all(&wave_header(frames))?;
+        join(store, parts, &mut out)?;
+    }
+    out.into_inner().map_err(io::IntoInnerError::into_error)?;
+    let length = file.stream_position()?;
+    file.rewind()?;
+    store.put(name, &mut file, length)
 }
 
 fn join(store: &dyn Store, parts: &[Part], out: &mut dyn Write) -> io::Result<()> {

@@ -7,8 +7,9 @@ mod names;
 mod recordings;
 mod retention;
 mod store;
-mod stream;
+pub mod stream;
 mod upload;
+mod upload_thread;
 
 use std::io;
 use std::sync::Arc;
@@ -16,8 +17,11 @@ use std::sync::Arc;
 use env::{Attachment, AttachmentServices, Consumer, Feedback};
 use ipnet::IpNet;
 
+pub use assembly::join_parts;
+pub use names::recording_in;
 pub use recordings::Recordings;
 pub use store::{Bucket, Directory, Store};
+pub use upload::{Piece, Upload};
 
 /// The services of a node.
 pub struct Services {
@@ -43,7 +47,7 @@ impl AttachmentServices for Services {
     fn open(&self, attachment: &Attachment, feedback: Arc<dyn Feedback>) -> Option<Box<dyn Consumer>> {
         match attachment {
             Attachment::Stream(stream) => Some(self.streams.open(stream.clone(), feedback)),
-            Attachment::Recording(file) => upload::open(self.recordings.as_ref()?, file, feedback),
+            Attachment::Recording(file) => upload_thread::open(self.recordings.as_ref()?, file, feedback),
             Attachment::Fork(_) => None,
         }
     }

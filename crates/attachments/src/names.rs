@@ -27,7 +27,7 @@ pub(crate) fn call_of(name: &str) -> Option<&str> {
 }
 
 /// The recording whose parts are in a folder.
-pub(crate) fn recording_in(folder: &str) -> Option<String> {
+pub fn recording_in(folder: &str) -> Option<String> {
     let name = folder.strip_prefix(PARTS)?.strip_suffix('/')?.replace('~', "/");
     call_of(&name).is_some().then_some(name)
 }

@@ -1,15 +1,13 @@
 //! The recordings of a cluster: assembles those whose calls have ended, also at a node that has died, and deletes old ones.
 
-#![expect(clippy::disallowed_methods, reason = "waits for real storage, outside the simulation")]
-
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use machine::WallTime;
+use machine::{Instant, WallTime};
 
 use crate::assembly::{PARTS, assemble};
 use crate::names::{call_of, recording_in};
@@ -20,22 +18,28 @@ use crate::store::Store;
 pub struct Recordings {
     store: Box<dyn Store>,
     /// The directory for a file that is being assembled.
-    scratch: PathBuf,
+    scratch: Option<PathBuf>,
     keep_days: u32,
     retention_failures: AtomicU64,
     /// Each with the time from which it may be assembled.
     due: Mutex<BTreeMap<String, Instant>>,
+    /// The time of the next search for parts that another node has left.
+    search_at: Mutex<Instant>,
 }
 
 impl Recordings {
-    /// `keep_days` of 0 keeps them for ever.
-    pub fn new(store: Box<dyn Store>, scratch: PathBuf, keep_days: u32) -> Arc<Recordings> {
+    /// The interval between calls of [`Recordings::tend`].
+    pub const TEND_INTERVAL: Duration = Duration::from_millis(500);
+
+    /// `keep_days` of 0 keeps them for ever. Without a `scratch` directory, files are assembled in memory.
+    pub fn new(store: Box<dyn Store>, scratch: Option<PathBuf>, keep_days: u32) -> Arc<Recordings> {
         Arc::new(Recordings {
             store,
             scratch,
             keep_days,
             retention_failures: AtomicU64::new(0),
             due: Mutex::default(),
+            search_at: Mutex::default(),
         })
     }
 
@@ -53,37 +57,36 @@ impl Recordings {
 
     /// This node has stored its last part of a recording.
     pub(crate) fn finish(&self, name: String) {
-        self.due.lock().unwrap_or_else(PoisonError::into_inner).insert(name, Instant::now());
+        self.due.lock().unwrap_or_else(PoisonError::into_inner).insert(name, Instant::ZERO);
     }
 
     /// Assembles what is due. `has_ended` tells whether the call with an id is known to be over.
-    pub fn tend(&self, has_ended: &dyn Fn(&str) -> bool) {
-        let is_due =
-            |name: &String, at: &mut Instant| *at <= Instant::now() && call_of(name).is_some_and(has_ended);
+    pub fn tend(&self, now: Instant, has_ended: &dyn Fn(&str) -> bool) {
+        let mut search_at = self.search_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if now >= *search_at {
+            *search_at = now + SEARCH_INTERVAL;
+            if let Err(error) = self.find_leftovers(now, has_ended) {
+                tracing::warn!(%error, "the storage of recordings can't be read; see [recording] in the node file");
+            }
+        }
+        let is_due = |name: &String, at: &mut Instant| *at <= now && call_of(name).is_some_and(has_ended);
         let due: Vec<_> =
             self.due.lock().unwrap_or_else(PoisonError::into_inner).extract_if(.., is_due).collect();
         for (name, _) in due {
-            if let Err(error) = assemble(self.store(), &name, &self.scratch) {
+            if let Err(error) = assemble(self.store(), &name, self.scratch.as_deref()) {
                 tracing::warn!(recording = name, %error, "a recording can't be assembled yet; its parts stay");
             }
         }
     }
 
     /// Finds the parts that another node has left.
-    ///
-    /// # Errors
-    /// The storage fails.
-    pub fn find_leftovers(&self, has_ended: &dyn Fn(&str) -> bool) -> io::Result<()> {
+    fn find_leftovers(&self, now: Instant, has_ended: &dyn Fn(&str) -> bool) -> io::Result<()> {
         for folder in self.store.list(PARTS)? {
             if let Some(name) = recording_in(&folder)
                 && call_of(&name).is_some_and(has_ended)
             {
                 // Its own node, if that lives, may still have parts to store.
-                self.due
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .entry(name)
-                    .or_insert(Instant::now() + GRACE);
+                self.due.lock().unwrap_or_else(PoisonError::into_inner).entry(name).or_insert(now + GRACE);
             }
         }
         Ok(())
@@ -109,4 +112,5 @@ impl std::fmt::Debug for Recordings {
     }
 }
 
+const SEARCH_INTERVAL: Duration = Duration::from_secs(60);
 const GRACE: Duration = Duration::from_secs(60);

@@ -118,7 +118,7 @@ mod tests {
         for name in deleted.iter().chain(kept) {
             store.put(name, &mut &b"data"[..], 4).unwrap();
         }
-        let recordings = Recordings::new(Box::new(store), directory.path().to_owned(), 30);
+        let recordings = Recordings::new(Box::new(store), None, 30);
         recordings.expire(WallTime::midnight(2020, 3, 1).unwrap(), &|call| !call.ends_with("ff"));
         let left: Vec<_> =
             deleted.iter().chain(kept).copied().filter(|it| directory.path().join(it).exists()).collect();

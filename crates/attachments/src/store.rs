@@ -83,6 +83,11 @@ pub struct Bucket {
 }
 
 impl Bucket {
+    /// The time allowed for storing `length` bytes. A long recording gets a second for each 100 kB.
+    pub const fn put_timeout(length: u64) -> Duration {
+        Duration::from_secs(5 + length / 100_000)
+    }
+
     /// The bucket at `https://HOST/BUCKET`. `keys` has the access key id and the secret key, separated by white space.
     ///
     /// # Errors
@@ -105,13 +110,8 @@ impl Bucket {
 impl Store for Bucket {
     fn put(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
         let url = self.bucket.put_object(Some(&self.credentials), name).sign(VALID);
-        // A long recording gets a second for each 100 kB.
-        let request = self
-            .agent
-            .put(url.as_str())
-            .config()
-            .timeout_global(Some(Duration::from_secs(5 + length / 100_000)))
-            .build();
+        let request =
+            self.agent.put(url.as_str()).config().timeout_global(Some(Bucket::put_timeout(length))).build();
         checked(request.header("Content-Length", length).send(ureq::SendBody::from_reader(body))).map(drop)
     }
 

@@ -137,7 +137,7 @@ impl Client {
                 message = socket.next() => match message {
                     Some(Ok(Message::Close(_))) => {
                         let _ = timeout(PING, socket.flush()).await;
-                        self.closed();
+                        report_close(&self.stream, &*self.feedback);
                         return Ok(());
                     }
                     Some(Ok(message)) => {
@@ -150,7 +150,7 @@ impl Client {
                     Some(Err(_)) | None => return Err("connection-lost"),
                 },
                 _ = pings.tick() => {
-                    if heard.elapsed() > PING * 3 {
+                    if heard.elapsed() > SILENCE_MAX {
                         return Err("timeout");
                     }
                     received = 0;
@@ -163,15 +163,6 @@ impl Client {
         let _ = send(&mut socket, stop).await.and(send(&mut socket, Message::Close(None)).await);
         let _ = timeout(PING, async { while socket.next().await.is_some_and(|it| it.is_ok()) {} }).await;
         Ok(())
-    }
-
-    /// A bot's last words are played before its call goes on.
-    fn closed(&self) {
-        if self.stream.is_two_way {
-            self.feedback.command(BotCommand::Finish);
-        } else {
-            self.feedback.report(AttachmentEvent::Closed);
-        }
     }
 
     fn start(&mut self) -> Message {
@@ -230,16 +221,28 @@ impl Client {
     }
 }
 
+/// Tells the call that the peer has closed a stream. A bot's queued audio is played before its call goes on.
+pub fn report_close(stream: &MediaStream, feedback: &dyn Feedback) {
+    if stream.is_two_way {
+        feedback.command(BotCommand::Finish);
+    } else {
+        feedback.report(AttachmentEvent::Closed);
+    }
+}
+
 async fn send(socket: &mut Socket, message: Message) -> Result<(), &'static str> {
     timeout(PING, socket.send(message)).await.map_err(|_| "slow")?.map_err(|_| "connection-lost")
 }
 
 const TRACKS: [&str; 2] = ["inbound", "outbound"];
-const CONNECT: Duration = Duration::from_secs(3);
+/// The time allowed for connecting a stream.
+pub const CONNECT: Duration = Duration::from_secs(3);
 /// The interval between pings, and the longest time that a write may take.
-const PING: Duration = Duration::from_secs(5);
-/// Two tracks for longer than that time.
-const QUEUED_MAX: usize = 1_024;
+pub const PING: Duration = Duration::from_secs(5);
+/// A stream fails at the first ping after its peer has sent nothing for this long.
+pub const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// The outputs that may wait to be sent: two tracks for longer than a write may take.
+pub const QUEUED_MAX: usize = 1_024;
 const MESSAGE_MAX: usize = 4 << 20;
 /// Between two pings: several times the audio that a bot may queue.
 const RECEIVED_MAX: usize = 16 << 20;

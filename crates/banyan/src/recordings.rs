@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use attachments::{Bucket, Directory, Recordings, Store};
 use config::node::NodeFile;
-use node::{NodeConfig, NodeHandle};
+use env::Clock as _;
+use node::{NodeConfig, NodeHandle, SystemClock};
 
 use crate::failure::{Failure, Result};
 
@@ -24,7 +25,7 @@ pub fn configure(file: &NodeFile, config: &mut NodeConfig) -> Result<()> {
         }
         _ => return Ok(()),
     };
-    config.recordings = Some(Recordings::new(store, file.node.data_dir.clone(), section.keep_days));
+    config.recordings = Some(Recordings::new(store, Some(file.node.data_dir.clone()), section.keep_days));
     config.playback.clone_from(&section.playback);
     Ok(())
 }
@@ -48,14 +49,10 @@ fn spawn(name: &str, node: &NodeHandle, work: fn(&NodeHandle, &Recordings)) {
 }
 
 fn assemble(node: &NodeHandle, recordings: &Recordings) {
-    for turn in (0..TURNS_PER_SWEEP).cycle() {
-        std::thread::sleep(TURN);
-        if turn == 0
-            && let Err(error) = recordings.find_leftovers(&|id| has_ended(node, id))
-        {
-            tracing::warn!(%error, "the storage of recordings can't be read; see [recording] in the node file");
-        }
-        recordings.tend(&|id| has_ended(node, id));
+    let clock = SystemClock::start();
+    loop {
+        std::thread::sleep(Recordings::TEND_INTERVAL);
+        recordings.tend(clock.now(), &|id| node.has_call_ended(id));
     }
 }
 
@@ -63,16 +60,10 @@ fn expire(node: &NodeHandle, recordings: &Recordings) {
     loop {
         std::thread::sleep(TURN);
         if let Some(now) = node.clocks().earliest() {
-            recordings.expire(now, &|id| has_ended(node, id));
+            recordings.expire(now, &|id| node.has_call_ended(id));
             std::thread::sleep(TURN * (TURNS_PER_SWEEP - 1));
         }
     }
-}
-
-/// Without a lease the node may not know of a live call.
-fn has_ended(node: &NodeHandle, id: &str) -> bool {
-    let Some(id) = call::CallId::from_hex(id.as_bytes()) else { return false };
-    node.cluster().may_send() && node.cluster().read(|state| state.live_call(id).is_none())
 }
 
 const PATIENCE: Duration = Duration::from_secs(5);

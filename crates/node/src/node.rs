@@ -119,6 +119,12 @@ impl Node {
 }
 
 impl NodeHandle {
+    /// Whether the call with this hexadecimal id is known to be over. Without a lease the node may not know of a live call.
+    pub fn has_call_ended(&self, id: &str) -> bool {
+        let Some(id) = call::CallId::from_hex(id.as_bytes()) else { return false };
+        self.cluster().may_send() && self.cluster().read(|state| state.live_call(id).is_none())
+    }
+
     /// Whether new calls are accepted.
     pub fn is_ready(&self) -> bool {
         self.parts.site.is_ready()
