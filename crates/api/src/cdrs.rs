@@ -169,7 +169,7 @@ impl Turns {
                     search.step().map(|lines| lines.map(|lines| with_commas(view.shown(lines), before)));
                 (search, found)
             };
-            let (back, found): (_, Result<_, ProjectionError>) = tokio::task::spawn_blocking(step)
+            let (back, found): (_, Result<_, ProjectionError>) = crate::blocking::run(step)
                 .await
                 .map_err(|_| "the search was given up; the log says why".to_owned())?;
             let lines = found.map_err(|error| error.to_string())?;

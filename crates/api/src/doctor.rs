@@ -100,7 +100,7 @@ pub(crate) async fn examine(
     findings.extend(refused(&node, &resources, &trunk).await);
     let (records, of) = (node.clone(), trunk.clone());
     // They are read from files.
-    let calls = tokio::task::spawn_blocking(move || calls(&records, &of)).await;
+    let calls = crate::blocking::run(move || calls(&records, &of)).await;
     findings.extend(calls.unwrap_or_default());
     findings.push(ours.firewall(&trunk));
     if let Some((found, advice)) = config::emergency_problem(&resources, &trunk) {

@@ -11,7 +11,7 @@ use crate::resources::DECIDED_MAX;
 pub(crate) async fn aside<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Problem> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| Problem::internal(error.to_string()))
+    crate::blocking::run(work).await.map_err(|error| Problem::internal(error.to_string()))
 }
 
 /// Awaits the cluster's decision on a change that may be staged, or may wait for another staged change.

@@ -43,7 +43,7 @@ pub(crate) async fn get(
             .await?;
     let names = names(&record.0, &caller).unwrap_or_default();
     let find = move || names.into_iter().find_map(|it| Some((recordings.get(&it.0).transpose()?, it)));
-    let found = tokio::task::spawn_blocking(find).await.ok().flatten();
+    let found = crate::blocking::run(find).await.ok().flatten();
     let (found, (name, tenant)) = found
         .ok_or_else(|| Problem::not_found("the call has no recording, or that is still being assembled"))?;
     let (reader, length) =
@@ -81,5 +81,5 @@ async fn next_piece(mut reader: Reader) -> std::io::Result<Option<(Vec<u8>, Read
         let mut piece = Vec::new();
         Ok((reader.by_ref().take(256 << 10).read_to_end(&mut piece)? > 0).then_some((piece, reader)))
     };
-    tokio::task::spawn_blocking(read).await?
+    crate::blocking::run(read).await?
 }

@@ -107,7 +107,7 @@ pub(crate) async fn get(
     let mut value = print(&resource);
     if let Some(object) = value.as_object_mut().filter(|_| view.describe) {
         // Its failures are read from files.
-        let facts = tokio::task::spawn_blocking(move || facts(&node, &resource)).await;
+        let facts = crate::blocking::run(move || facts(&node, &resource)).await;
         for (key, fact) in facts.unwrap_or_default() {
             object.insert(key.to_owned(), fact);
         }

@@ -188,7 +188,8 @@ fn until_ready(node: Arc<OnceLock<NodeHandle>>, rule: Arc<Guard>, waiting: clust
         async move {
             match node.get() {
                 Some(node) => {
-                    let app = ready.get_or_init(|| app(node.clone(), rule)).clone();
+                    let budget = || uploads::Budget::new(node::world::machine::free_memory);
+                    let app = ready.get_or_init(|| app(node.clone(), rule, budget())).clone();
                     app.oneshot(request).await.into_response()
                 }
                 None => starting(request.uri().path(), &waiting.words()),
@@ -211,8 +212,7 @@ fn starting(path: &str, waits: &str) -> Response {
 const STARTING: &str =
     "the node starts; it waits until a majority of the cluster's voters is there, or until it is let in";
 
-fn app(node: NodeHandle, rule: Arc<Guard>) -> Router {
-    let budget = uploads::Budget::new(node::world::machine::free_memory);
+pub(crate) fn app(node: NodeHandle, rule: Arc<Guard>, budget: uploads::Budget) -> Router {
     let receive = from_fn_with_state(Arc::new(budget), uploads::receive);
     let guarded = Router::new()
         .route("/v1/apply", post(resources::apply))

@@ -120,7 +120,7 @@ async fn keep_own(node: &NodeHandle, tenant: &Name, all: &mut Vec<TracedMessage<
     });
     let (of, reader) = (tenant.clone(), node.clone());
     // Ended calls are looked up in the CDR files.
-    let own = tokio::task::spawn_blocking(move || {
+    let own = crate::blocking::run(move || {
         calls
             .into_iter()
             .take(CALLS_MAX)

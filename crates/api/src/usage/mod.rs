@@ -78,7 +78,7 @@ impl Queries {
                 self.0.clone().acquire_owned().await.map_err(|it| Problem::internal(it.to_string()))?;
             let (looked, made) = seen.take().unwrap_or_else(read);
             let (cluster, query) = (node.cluster().clone(), query.clone());
-            let work = tokio::task::spawn_blocking(move || (cluster.usage(&query, made), permit).0);
+            let work = crate::blocking::run(move || (cluster.usage(&query, made), permit).0);
             let found =
                 work.await.map_err(|_| Problem::internal("the query was given up; the log says why"))?;
             tries += 1;
