@@ -5,6 +5,7 @@
 
 pub mod accounts;
 pub mod agent;
+pub mod api;
 mod branches;
 pub mod deployment;
 mod disk;
@@ -20,7 +21,6 @@ pub mod known_failures;
 mod life;
 pub mod manners;
 mod members;
-pub mod menus;
 mod names;
 mod network;
 mod packet_faults;
@@ -28,11 +28,11 @@ mod peer_behaviour;
 pub mod peers;
 pub mod plan;
 pub mod prepaid;
-mod recorder;
 pub mod redirects;
 mod relay;
 pub mod runner;
 mod scenario;
+pub mod services;
 pub mod sip_text;
 pub mod stored;
 mod streams;

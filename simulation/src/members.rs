@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use env::{BoxFuture, Clock as _};
 use node::{Node, NodeConfig, NodeHandle, StartError};
 
+use crate::api::Api;
 use crate::disk::MemDisk;
 use crate::life::Life;
-use crate::time::NodeClock;
+use crate::services::Services;
+use crate::time::{NodeClock, VirtualSpawn};
 use crate::world::World;
 
 /// The nodes of a cluster.
@@ -29,6 +31,48 @@ struct NodeSetup {
     handle: Option<NodeHandle>,
     /// Whether an operator task holds the machine, which prevents automatic restarts.
     is_held: bool,
+    services: Arc<Services>,
+    /// The API of its present life, once it is used.
+    api: OnceLock<Api>,
+}
+
+impl NodeSetup {
+    fn new(
+        world: &World,
+        config: NodeConfig,
+        links: SocketAddr,
+        clock: Arc<NodeClock>,
+        life: Arc<Life>,
+    ) -> NodeSetup {
+        NodeSetup {
+            config,
+            links,
+            clock,
+            life,
+            disk: MemDisk::default(),
+            handle: None,
+            is_held: false,
+            services: world.services.clone(),
+            api: OnceLock::new(),
+        }
+    }
+
+    /// Starts the process of its present life.
+    fn start(&mut self, world: &mut World) -> Starting {
+        self.api = OnceLock::new();
+        self.config.recordings = Some(self.services.open_recordings());
+        let seams = world.node_by(self.clock.clone(), &self.life, &self.disk, Some(self.links), &self.config);
+        Box::pin(Node::start(seams, self.config.clone()))
+    }
+
+    fn started(&mut self, handle: NodeHandle) {
+        self.services.start_assembly(&self.spawn(), &handle);
+        self.handle = Some(handle);
+    }
+
+    fn spawn(&self) -> VirtualSpawn {
+        VirtualSpawn { clock: self.clock.clone(), life: self.life.clone() }
+    }
 }
 
 /// A start under way: gives the node's handle.
@@ -47,18 +91,15 @@ impl Members {
         let mut members = Members::default();
         let mut starts = Vec::new();
         for (links, ppm, config) in configs {
-            let (disk, life) = (MemDisk::default(), Life::new(config.id.0, 1));
+            let node = config.id.0;
             let clock = Arc::new(NodeClock::right(world.clock.clone()).drifting(ppm));
-            let seams = world.node_by(clock.clone(), &life, &disk, Some(links));
-            starts.push(Node::start(seams, config.clone()));
-            members.seats.insert(
-                config.id.0,
-                NodeSetup { config, links, clock, disk, life, handle: None, is_held: false },
-            );
+            let mut seat = NodeSetup::new(world, config, links, clock, Life::new(node, 1));
+            starts.push(seat.start(world));
+            members.seats.insert(node, seat);
         }
         let started = futures::future::join_all(starts).await;
         for (seat, handle) in members.seats.values_mut().zip(started) {
-            seat.handle = Some(handle?);
+            seat.started(handle?);
         }
         Ok(members)
     }
@@ -88,6 +129,13 @@ impl Members {
     /// A node that is up.
     pub fn handle(&self, node: u64) -> Option<&NodeHandle> {
         self.seats.get(&node)?.handle.as_ref()
+    }
+
+    /// The API of a node that is up.
+    pub fn api(&self, node: u64) -> Option<Api> {
+        let seat = self.seats.get(&node)?;
+        let handle = seat.handle.as_ref()?;
+        Some(seat.api.get_or_init(|| Api::new(handle.clone(), seat.spawn())).clone())
     }
 
     /// The present, last or next life of a node.
@@ -126,11 +174,11 @@ impl Members {
         let seat = self.seats.get_mut(&node).filter(|seat| seat.life.is_over() && !seat.is_held)?;
         seat.life = Life::new(node, seat.life.number() + 1);
         world.trace.note(world.clock.now(), &format!("node {node} begins its life {}", seat.life.number()));
-        let seams = world.node_by(seat.clock.clone(), &seat.life, &seat.disk, Some(seat.links));
+        let starting = seat.start(world);
         if seat.config.cluster.as_ref().is_some_and(|cluster| cluster.peers.is_empty()) {
             world.links.wait(node);
         }
-        Some(Box::pin(Node::start(seams, seat.config.clone())))
+        Some(starting)
     }
 
     /// A node has started, in this of its lives; gives whether that life still lasts.
@@ -140,7 +188,7 @@ impl Members {
         let Some(seat) = seat.filter(|seat| seat.life.number() == life && !seat.life.is_over()) else {
             return false;
         };
-        seat.handle = Some(handle);
+        seat.started(handle);
         true
     }
     /// Holds a machine for an operator task, or releases it.
@@ -166,8 +214,7 @@ impl Members {
         let clock = before.map_or_else(|| Arc::new(NodeClock::right(world.clock.clone())), |seat| seat.clock);
         let life = Life::new(node, number);
         life.end();
-        let disk = MemDisk::default();
-        self.seats.insert(node, NodeSetup { config, links, clock, disk, life, handle: None, is_held: false });
+        self.seats.insert(node, NodeSetup::new(world, config, links, clock, life));
     }
 
     /// A machine is taken away, with its disk.

@@ -15,7 +15,6 @@ use crate::accounts;
 use crate::deployment::{self, Deployment};
 use crate::fault::{self, Fault, Kind};
 use crate::manners::Choice;
-use crate::menus;
 use crate::names;
 use crate::prepaid::{self, Prepaid};
 use crate::redirects;
@@ -252,10 +251,6 @@ impl Plan {
             let refuses = challenges && homes == Homes::Floating;
             mix.challenges_reinvite = if refuses { 0.3 } else { 0.0 };
         }
-        if self.variety.menus {
-            // The caller's session cannot change while a menu dials a callee.
-            self.callers.iter_mut().for_each(|mix| mix.reinvite = 0.0);
-        }
     }
 
     /// Peers take the manners of the world.
@@ -425,10 +420,9 @@ impl Plan {
         let help = self.variety.emergencies.then(|| self.emergency());
         let forwarder = self.variety.redirects.and_then(|it| it.trunk()).into_iter().chain(help);
         let paid = self.prepaid().into_iter().flat_map(Prepaid::resources);
-        let menu = if self.has_menu() { menus::resources(self) } else { Vec::new() };
         let all = [Resource::Trunk(Box::new(pbx))].into_iter().chain(forwarder).chain(carriers).chain(more);
         let forwarded = if self.has_forwards() { forwards::resources(self) } else { Vec::new() };
-        let all = all.chain(paid).chain(menu).chain(forwarded).chain(transfers::resources(self));
+        let all = all.chain(paid).chain(forwarded).chain(transfers::resources(self));
         // Convert passwords to the form in which a node stores them.
         let seal = auth::Seal::new(&SECRET);
         let mut all: Vec<Resource> =
@@ -451,11 +445,6 @@ impl Plan {
     /// The prepaid mode, if any. An older program does not support it.
     pub fn prepaid(&self) -> Option<Prepaid> {
         self.variety.prepaid.filter(|_| !self.old)
-    }
-
-    /// Whether a menu takes every second call. An older program has none.
-    pub const fn has_menu(&self) -> bool {
-        self.variety.menus && !self.old
     }
 
     /// Whether numbers forward calls. An older program does not bill that.

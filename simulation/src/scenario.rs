@@ -20,15 +20,13 @@ use crate::eavesdropper::{self, Eavesdropper};
 use crate::fault::{Kind, Site, perform};
 use crate::healing::{Progress, ails};
 use crate::invariants::{
-    JudgedCalls, Oracle, View, Violation, all, judge, left, live_number, menus, of_accounts, sound, talk,
-    transfers,
+    JudgedCalls, Oracle, View, Violation, all, judge, left, live_number, of_accounts, sound, talk, transfers,
 };
 use crate::known_failures::{self, KnownFailure};
 use crate::members::Members;
 use crate::peer_behaviour::PeerBehaviour;
 use crate::peers::{Peer, PeerState, Wish, live};
 use crate::plan::{self, Plan};
-use crate::recorder::Recorder;
 use crate::sip_text::SipText;
 use crate::transfers::Parties;
 use crate::variety::Homes;
@@ -68,8 +66,6 @@ pub struct Figures {
     pub branches: Vec<(String, u64)>,
     /// The kind and the outcome of each transfer, such as `blind=done`.
     pub transfers: Vec<String>,
-    /// Calls that the SIPREC recorder had a dialog for.
-    pub recorded: usize,
     /// The number of steps: messages and other events.
     pub steps: u64,
     /// The duration of the run, in simulated milliseconds.
@@ -178,7 +174,7 @@ fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> 
             );
             found.into_iter().for_each(|found| watch.found(at, eavesdropper::CLAUSE, found));
         }
-        if Eavesdropper::is_party(way) || [way.from, way.to].contains(&crate::recorder::ADDRESS) {
+        if Eavesdropper::is_party(way) {
             return;
         }
         watch.sent(at, life, way, bytes);
@@ -230,7 +226,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let configs = (1..=plan.nodes).map(|id| (links(id), ppm(id), config(plan, id, plan::node(id)))).collect();
     let mut members = Members::found(&mut world, configs).await.expect("nodes start on empty disks");
     let first = members.alive().into_iter().next().expect("all are up");
-    while (plan.prepaid().is_some() || plan.has_menu() || plan.has_forwards() || !plan.transfers.is_empty())
+    while (plan.prepaid().is_some() || plan.has_forwards() || !plan.transfers.is_empty())
         && !first.cluster().read(|state| state.version().bills_forwards())
     {
         tokio::time::sleep(STEP).await;
@@ -241,7 +237,6 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let seams = world.peers();
     let lives = futures::future::join_all(peers.into_iter().map(|peer| live(&seams, peer, &peer_state)));
     let (clock, trace, effects) = (world.clock.clone(), world.trace.clone(), world.effects.clone());
-    let (prompts, recorder) = (world.prompts.clone(), plan.has_menu().then(|| Recorder::start(&world.wire)));
     let mut figures = Figures::default();
     let mut site = Site::new(&mut world, &mut members, &oracle, plan);
     let story = tell(&mut site, &peer_state, &mut figures);
@@ -255,8 +250,6 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let stories = peer_state.stories.into_inner();
     figures.judged = judge(&oracle, clock.now(), &stories, &effects, plan);
     left::judge(&oracle, clock.now(), &stories, &effects, plan);
-    menus::judge(&oracle, clock.now(), &prompts);
-    figures.recorded = recorder.map_or(0, |it| it.judge(&oracle, clock.now()));
     let (at, up, waiting, links) = (clock.now(), members.up(), members.waiting(), &*world.links);
     let violations =
         oracle.end(&View { at, nodes: &nodes, moved: &nodes, up: &up, waiting: &waiting, links });

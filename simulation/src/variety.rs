@@ -10,9 +10,9 @@ use trunk::settings::{Media, Reinvite};
 
 use crate::accounts::Accounts;
 use crate::manners::{self, Choice};
+use crate::plan;
 use crate::prepaid::Prepaid;
 use crate::redirects::Redirects;
-use crate::{menus, plan};
 
 /// Which addresses callers call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -59,8 +59,6 @@ pub struct Variety {
     pub manners: Manners,
     /// The tariff of the callers' prepaid tenant, if calls are charged.
     pub prepaid: Option<Prepaid>,
-    /// Whether a menu takes every second call.
-    pub menus: bool,
     /// Whether three calls of four are to numbers of ours that forward them.
     pub forwards: bool,
     /// Whether a rate deck of many chunks is being loaded whenever a fault begins.
@@ -91,9 +89,6 @@ impl Variety {
         let emergencies = Rng::from_u64(seed ^ EMERGENCIES).below(6) == 0;
         // Emergency calls ignore credit, and a forwarding trunk would be charged as well.
         let prepaid = Prepaid::of(seed).filter(|_| !emergencies && redirects.is_none());
-        if menus::of(seed) {
-            return Variety { prepaid, menus: true, ..Variety::plain() };
-        }
         Variety {
             homes,
             trunk_forbids,
@@ -114,7 +109,6 @@ impl Variety {
                 Manners::default()
             },
             prepaid,
-            menus: false,
             decks: seed % 8 == 5,
             forwards: crate::forwards::of(seed)
                 && redirects.is_none()
@@ -126,7 +120,8 @@ impl Variety {
 
     /// Sets the peers' manners, overriding the seed.
     pub fn choose(&mut self, choice: Choice, seed: u64) {
-        (self.redirects, self.accounts, self.menus) = (None, None, false);
+        self.redirects = None;
+        self.accounts = None;
         self.manners = choice.manners(seed);
     }
 
@@ -147,7 +142,6 @@ impl Variety {
             accounts: None,
             manners: Manners::of([]),
             prepaid: None,
-            menus: false,
             forwards: false,
             decks: false,
         }
@@ -217,7 +211,6 @@ impl fmt::Display for Variety {
         f.write_str(if self.callees_end { ", callees hang up" } else { "" })?;
         f.write_str(if self.holds { ", callers hold" } else { "" })?;
         f.write_str(if self.emergencies { ", some call for help" } else { "" })?;
-        f.write_str(if self.menus { ", a menu takes every second call" } else { "" })?;
         f.write_str(if self.decks { ", rate decks are loaded" } else { "" })?;
         f.write_str(if self.forwards { ", numbers forward most calls" } else { "" })?;
         match self.prepaid {

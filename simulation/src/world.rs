@@ -7,7 +7,7 @@ use std::time::Duration;
 use call::{Incarnation, NodeId};
 use env::{Addresses, Clock as _, Frames, Lane, Peer, Spawn};
 use machine::Rng;
-use node::{Documents, NodeHandle, Resolve};
+use node::{NodeConfig, NodeHandle, Resolve};
 use tokio::sync::Notify;
 
 use crate::disk::MemDisk;
@@ -16,10 +16,10 @@ use crate::fault::Effects;
 use crate::frames::Links;
 use crate::guards::{Guards, MemoryAddresses};
 use crate::life::Life;
-use crate::menus::Prompts;
 use crate::names::{Asking, Names};
 use crate::network::{Latency, MemoryNetwork, Wire};
 use crate::relay::MemoryRelay;
+use crate::services::{NodeServices, Services};
 use crate::talk::Air;
 use crate::threads::LateThread;
 use crate::time::{NodeClock, VirtualClock, VirtualSpawn};
@@ -41,12 +41,12 @@ pub struct World {
     pub names: Arc<Names>,
     /// The guards of floating addresses; in a world without any, every machine has every address.
     pub guards: Arc<Guards>,
-    /// The prompts that menus played to callers.
-    pub prompts: Arc<Prompts>,
+    /// Prompts, storage, bots and web pages.
+    pub services: Arc<Services>,
+    /// Whether nodes that start from now on let a model of the kernel forward plain streams.
+    pub kernel_relay: bool,
     /// The DNS of nodes: [`World::names`], unless a test sets its own.
     pub resolve: Arc<dyn Resolve>,
-    /// The pages that nodes can fetch.
-    pub documents: Option<Arc<dyn Documents>>,
     /// The number of call threads per node.
     pub threads: u64,
     peers: Arc<Life>,
@@ -98,8 +98,7 @@ impl World {
         let links = Links::new(wire.clone(), clock.clone(), trace.clone(), DETECT, chance.fork());
         guards.follow(&links);
         let names = Arc::new(Names::new(effects.clone(), chance.fork()));
-        let (prompts, peers) = (Arc::new(Prompts::new(clock.clone())), Life::of_peers());
-        let (resolve, documents) = (Arc::new(Asking(names.clone())), None);
+        let resolve = Arc::new(Asking(names.clone()));
         World {
             clock,
             wire,
@@ -108,19 +107,25 @@ impl World {
             effects,
             names,
             guards,
-            prompts,
+            services: Arc::default(),
+            kernel_relay: false,
             resolve,
-            documents,
             threads: 1,
-            peers,
+            peers: Life::of_peers(),
             chance,
         }
     }
 
     /// The seams of a life of a node with this disk; with `at`, where others of its cluster find it.
-    pub fn node(&mut self, life: &Arc<Life>, disk: &MemDisk, at: Option<SocketAddr>) -> node::World {
+    pub fn node(
+        &mut self,
+        life: &Arc<Life>,
+        disk: &MemDisk,
+        at: Option<SocketAddr>,
+        config: &NodeConfig,
+    ) -> node::World {
         let clock = NodeClock::right(self.clock.clone());
-        self.node_by(Arc::new(clock), life, disk, at)
+        self.node_by(Arc::new(clock), life, disk, at, config)
     }
 
     /// The same, for a node with a clock of its own.
@@ -130,6 +135,7 @@ impl World {
         life: &Arc<Life>,
         disk: &MemDisk,
         at: Option<SocketAddr>,
+        config: &NodeConfig,
     ) -> node::World {
         let spawn = VirtualSpawn { clock: clock.clone(), life: life.clone() };
         let bells = [Arc::new(Notify::new()), Arc::new(Notify::new())];
@@ -141,6 +147,8 @@ impl World {
             Lane::Bulk => bells[1].notify_one(),
         }));
         let frames = at.map(|at| self.links.open(Peer { node: life.node(), at }) as Arc<dyn Frames>);
+        let services = NodeServices::new(self.services.clone(), spawn.clone(), config);
+        let relay = Arc::new(MemoryRelay::start(self, services.clone(), &spawn, config));
         let thread = |_| Arc::new(LateThread::new(spawn.clone(), self.chance.fork())) as Arc<dyn Spawn>;
         node::World {
             threads: (1..self.threads).map(thread).collect(),
@@ -149,14 +157,9 @@ impl World {
             spawn: Arc::new(spawn),
             network: Arc::new(MemoryNetwork { wire: self.wire.clone(), life: life.clone() }),
             disk: Arc::new(disk.clone()),
-            relay: Arc::new(MemoryRelay::new(
-                self.wire.clone(),
-                clock.clone(),
-                life.clone(),
-                self.prompts.clone(),
-            )),
+            relay,
             resolve: self.resolve.clone(),
-            documents: self.documents.clone(),
+            documents: Some(Arc::new(services)),
             frames,
             addresses: self.addresses(clock, life),
         }

@@ -17,8 +17,9 @@ const LAYERS: &[(u8, &[&str])] = &[
     (3, &["record", "call"]),
     (4, &["attachments", "cluster", "ebpf", "transport", "config", "import", "trace"]),
     (5, &["node"]),
-    (6, &["acme", "api", "sinks", "simulation"]),
-    (7, &["banyan", "tests", "xtask"]),
+    (6, &["acme", "api", "sinks"]),
+    (7, &["simulation"]),
+    (8, &["banyan", "tests", "xtask"]),
 ];
 
 /// Pairs inside one layer that the rule above would forbid, each with its reason.

@@ -14,7 +14,6 @@ use node::NodeHandle;
 
 use super::{Invariant, Sent, View, in_shards, number_of, record_of, records};
 use crate::fault::Effects;
-use crate::menus;
 use crate::plan::{is_callee, is_caller, node_at};
 use crate::sip_text::{SipText, Start};
 use crate::variety::Variety;
@@ -189,10 +188,7 @@ impl NothingEarly {
             Promise::Trying => since.is_some(),
             // A caller that waited this long for a commit is refused (`call::overdue`).
             Promise::Refusal => since.is_some_and(|since| since >= OVERDUE),
-            // An IVR menu answers at once, without a callee's response.
-            Promise::Cancel => {
-                self.decided.contains(&number) || self.variety.menus && menus::is_taken(number)
-            }
+            Promise::Cancel => self.decided.contains(&number),
             _ => false,
         }
     }

@@ -33,7 +33,6 @@ mod leases;
 pub mod left;
 mod limits;
 mod lost;
-pub mod menus;
 mod minority;
 mod mute;
 mod offers;

@@ -14,7 +14,6 @@ use peer::{Outcome, Violation};
 
 use super::{Exception, Oracle};
 use crate::fault::{Adoption, Effects, Fault, Kind};
-use crate::menus;
 use crate::peers::{End, Stories, Story};
 use crate::plan::{self, Plan, is_caller, node_at};
 
@@ -35,9 +34,8 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
         let (harmed, limited) = (effects.is_harmed(*number), effects.is_limited(*number));
         let node = called(*number).and_then(|call| node_at(call.to));
         let adoption = effects.adoption(*number);
-        let in_menu = plan.has_menu() && menus::is_taken(*number);
         let is_emergency = plan.variety.is_emergency(*number);
-        let judged = Judged { harmed, limited, effects, plan, node, adoption, in_menu, is_emergency };
+        let judged = Judged { harmed, limited, effects, plan, node, adoption, is_emergency };
         let verdict = judge_call(story, &judged);
         for (clause, found) in verdict.violations {
             oracle.found(at, clause, format!("call #{number}: {found}"));
@@ -81,8 +79,6 @@ struct Judged<'a> {
     node: Option<u64>,
     /// The call's adoption, if its home was lost.
     adoption: Option<Adoption>,
-    /// Whether a menu has taken it.
-    in_menu: bool,
     is_emergency: bool,
 }
 
@@ -99,12 +95,6 @@ struct Verdict {
     /// The invariants that it broke, each with a description.
     violations: Vec<(&'static str, String)>,
     exceptions: BTreeSet<Exception>,
-}
-
-/// Whether a menu may end the call: no callee took it, or it waited as long as its queue allows.
-fn is_left(story: &Story, judged: &Judged<'_>, answered: Option<Instant>, at: Instant) -> bool {
-    let lasted = answered.map(|it| at.since(it)).unwrap_or_default();
-    is_unplaced(story, judged) || story.callees.is_empty() && menus::may_overflow(judged.plan.seed, lasted)
 }
 
 fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
@@ -179,9 +169,6 @@ fn exception_for(end: &End, story: &Story, judged: &Judged<'_>) -> Option<Except
         }
         Outcome::HungUp if story.ends().any(|end| is_lost(end, judged)) => Some(Exception::FixedHomeLost),
         Outcome::HungUp if is_held_back(judged) => Some(Exception::ReinviteForbidden),
-        Outcome::HungUp if judged.in_menu && is_caller => {
-            is_left(story, judged, end.answered, *at).then_some(Exception::MenuEnded)
-        }
         Outcome::TimedOut(awaited) => exception_for_timeout(awaited, end, *at, story, judged),
         Outcome::Broken(violation) => exception_for_violation(violation, end, *at, story, judged),
         _ => None,
@@ -407,14 +394,6 @@ fn is_held_back(judged: &Judged<'_>) -> bool {
     let forbids = judged.plan.variety.trunk_forbids || judged.plan.variety.gateways_forbid;
     let stops = judged.plan.faults.iter().any(|fault| fault.kind == Kind::Restart);
     judged.node.is_some() && forbids && stops
-}
-
-/// Whether a menu hung up on its caller because none of its targets took the call.
-fn is_unplaced(story: &Story, judged: &Judged<'_>) -> bool {
-    let caller = story.caller.as_ref().map_or_else(Instant::default, |end| end.began);
-    let until = story.caller.as_ref().and_then(|end| end.ended.as_ref()).map_or(caller, |(at, _)| *at);
-    let was_asked = !story.callees.is_empty() || judged.effects.any_took_none(caller, until);
-    was_asked && story.callees.iter().all(|end| end.answered.is_none())
 }
 
 /// Two callees that ring, or talk, at the same time.

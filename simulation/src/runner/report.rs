@@ -29,8 +29,6 @@ pub fn of_run(seed: u64, run: &Run) -> String {
     let _ = writeln!(text, "{EFFECTS}{}", effects.join(" "));
     let branches = figures.branches.iter().map(|(branch, times)| format!("{branch}:{times}"));
     let transfers = figures.transfers.iter().map(|outcome| format!("transfer-{outcome}:1"));
-    let transfers =
-        transfers.chain((figures.recorded > 0).then(|| format!("siprec=recorded:{}", figures.recorded)));
     let branches: Vec<String> = branches.chain(transfers).collect();
     let _ = writeln!(text, "{BRANCHES}{}", branches.join(" "));
     let exceptions: Vec<String> = figures

@@ -82,8 +82,9 @@ async fn peer(
 
 async fn start(world: &mut World) -> NodeHandle {
     let disk = MemDisk::default();
-    let node =
-        Node::start(world.node(&Life::new(1, 1), &disk, None), config()).await.expect("the node starts");
+    let node = Node::start(world.node(&Life::new(1, 1), &disk, None, &config()), config())
+        .await
+        .expect("the node starts");
     node.cluster().put(resources()).await.expect("not fenced off").expect("good resources");
     node
 }

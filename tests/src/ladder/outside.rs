@@ -1,31 +1,33 @@
 //! DNS and web pages, as a ladder sets them.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use env::BoxFuture;
-use node::{Documents, Page, Resolve};
+use node::Resolve;
+use simulation::services::{Health, Service, Services};
 use trunk::locate::{Naptr, RecordKind, Srv};
 use trunk::{Answer, Question, Records};
 
 /// What nodes find when they resolve a name or fetch a page. Every DNS record has a TTL of 2 s.
-#[derive(Clone, Default)]
-pub struct Outside(Arc<Mutex<State>>);
+#[derive(Clone)]
+pub struct Outside {
+    dns: Arc<Mutex<State>>,
+    services: Arc<Services>,
+}
 
 #[derive(Default)]
 struct State {
     names: BTreeMap<String, Records>,
     is_dns_down: bool,
-    pages: BTreeMap<String, String>,
-    /// The time that each page takes.
-    delay: Duration,
-    /// The URLs that were fetched.
-    fetched: Vec<String>,
 }
 
 impl Outside {
+    pub(super) fn new(services: Arc<Services>) -> Outside {
+        Outside { dns: Arc::default(), services }
+    }
+
     /// Replaces the address of a name.
     pub fn host(&self, name: &str, address: &str) {
         self.lock().names.entry(name.to_owned()).or_default().addresses =
@@ -59,21 +61,21 @@ impl Outside {
 
     /// Each page takes this long from now on.
     pub fn delay_pages(&self, delay: Duration) {
-        self.lock().delay = delay;
+        self.services.set_health(Service::Lookups, Health::Slow(delay));
     }
 
     /// The URLs that were fetched since the last call.
     pub fn fetched(&self) -> Vec<String> {
-        std::mem::take(&mut self.lock().fetched)
+        self.services.take_fetched()
     }
 
     /// Publishes a page, or with a path a file.
     pub fn page(&self, url: &str, text: &str) {
-        self.lock().pages.insert(url.to_owned(), text.to_owned());
+        self.services.put_page(url, text);
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("no holder of this lock panics")
+        self.dns.lock().expect("no holder of this lock panics")
     }
 }
 
@@ -92,23 +94,5 @@ impl Resolve for Outside {
         let answer =
             if state.is_dns_down { Answer::Failed } else { Answer::Said(found, Duration::from_secs(2)) };
         Box::pin(async move { answer })
-    }
-}
-
-impl Documents for Outside {
-    fn fetch(&self, page: Page) -> BoxFuture<'static, Result<Option<Vec<u8>>, String>> {
-        let mut state = self.lock();
-        let (text, delay) = (state.pages.get(&page.address).cloned(), state.delay);
-        state.fetched.push(page.address);
-        Box::pin(async move {
-            if !delay.is_zero() {
-                tokio::time::sleep(delay).await;
-            }
-            Ok(text.map(String::into_bytes))
-        })
-    }
-
-    fn read(&self, path: &str) -> io::Result<Vec<u8>> {
-        self.lock().pages.get(path).cloned().map(String::into_bytes).ok_or(io::ErrorKind::NotFound.into())
     }
 }

@@ -55,9 +55,8 @@ impl Stage {
         let probe = change(plan.config(1));
         let has_hook = probe.home_networks.values().any(|it| it.has_hook);
         let mut world = World::with((seed, 0), true, has_hook.then_some(HOME));
-        let outside = Outside::default();
+        let outside = Outside::new(world.services.clone());
         world.resolve = Arc::new(outside.clone());
-        world.documents = Some(Arc::new(outside.clone()));
         let pki = Pki::new();
         let tls = Tls::new(&pki.shared(), world.clock.clone()).expect("a certificate and its key");
         let links = |id| SocketAddr::new(plan::node(id), 7000);

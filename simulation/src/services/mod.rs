@@ -1,0 +1,143 @@
+//! The services around a cluster, in memory: prompts, the storage of recordings, the peers of streams, and web pages.
+//! All but the prompts can be slow, fail or hang.
+
+mod health;
+mod lookups;
+mod storage;
+mod streams;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+
+use attachments::Recordings;
+use env::{Attachment, AttachmentServices, Consumer, Feedback};
+use media::Prompt;
+use node::{NodeConfig, NodeHandle};
+use trunk::ServiceUrl;
+
+use crate::network::lock;
+use crate::time::VirtualSpawn;
+use health::Condition;
+pub use health::Health;
+use lookups::Pages;
+use storage::MemoryStore;
+pub use streams::StreamPeer;
+
+/// The services that all nodes of a world share.
+#[derive(Default)]
+pub struct Services {
+    prompts: Mutex<BTreeMap<String, Prompt>>,
+    store: MemoryStore,
+    streams: Condition,
+    connected: Mutex<VecDeque<StreamPeer>>,
+    pages: Pages,
+}
+
+/// A service whose health can be set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Service {
+    /// The storage of recordings.
+    Storage,
+    /// Voice bots and listeners.
+    Streams,
+    /// Web servers.
+    Lookups,
+}
+
+impl Services {
+    /// Sets the health of a service. It applies to new requests and to open streams.
+    pub fn set_health(&self, service: Service, health: Health) {
+        match service {
+            Service::Storage => self.store.condition.set(health),
+            Service::Streams => self.streams.set(health),
+            Service::Lookups => self.pages.condition.set(health),
+        }
+    }
+
+    /// Puts a file with these samples of 8 kHz into the prompts folder of all nodes.
+    pub fn put_prompt(&self, name: &str, samples: Vec<i16>) {
+        lock(&self.prompts).insert(name.to_owned(), samples.into());
+    }
+
+    /// Sets the body that a GET or POST of a URL returns, or the content of a file. Other URLs answer 404.
+    pub fn put_page(&self, url_or_path: &str, body: &str) {
+        lock(&self.pages.bodies).insert(url_or_path.to_owned(), body.into());
+    }
+
+    /// The URLs of the GET requests since the last call.
+    pub fn take_fetched(&self) -> Vec<String> {
+        std::mem::take(&mut lock(&self.pages.fetched))
+    }
+
+    /// The POST requests since the last call.
+    pub fn take_posted(&self) -> Vec<call::Question> {
+        std::mem::take(&mut lock(&self.pages.posted))
+    }
+
+    /// The audio of each recording by its name, with the caller first in each frame. It is that of the finished file if there
+    /// is one (for Opus, the encoder's input), and otherwise that of the parts stored so far.
+    pub fn recordings(&self) -> BTreeMap<String, Vec<[i16; 2]>> {
+        self.store.recordings()
+    }
+
+    /// The names of all objects in the storage: finished files, and parts.
+    pub fn stored_names(&self) -> Vec<String> {
+        self.store.names()
+    }
+
+    /// The next stream that a node has connected.
+    pub fn accept_stream(&self) -> Option<StreamPeer> {
+        lock(&self.connected).pop_front()
+    }
+
+    pub(crate) fn prompt(&self, name: &str) -> Option<Prompt> {
+        lock(&self.prompts).get(name).cloned()
+    }
+
+    /// The storage as a new process opens it.
+    pub(crate) fn open_recordings(&self) -> Arc<Recordings> {
+        Recordings::new(Box::new(self.store.clone()), None, 0)
+    }
+
+    /// Starts the task of a node that assembles finished recordings.
+    pub(crate) fn start_assembly(&self, spawn: &VirtualSpawn, node: &NodeHandle) {
+        storage::start_assembly(self.store.condition.clone(), spawn, node.clone());
+    }
+}
+
+/// The services as one life of a node uses them.
+#[derive(Clone)]
+pub(crate) struct NodeServices {
+    services: Arc<Services>,
+    spawn: VirtualSpawn,
+    recordings: Option<Arc<Recordings>>,
+    tenant_networks: Vec<ipnet::IpNet>,
+}
+
+impl NodeServices {
+    pub(crate) fn new(services: Arc<Services>, spawn: VirtualSpawn, config: &NodeConfig) -> NodeServices {
+        NodeServices {
+            services,
+            spawn,
+            recordings: config.recordings.clone(),
+            tenant_networks: config.tenant_networks.clone(),
+        }
+    }
+
+    /// Whether a tenant's URL may not lead to this host. Every host name counts as public.
+    fn is_private(&self, url: &ServiceUrl) -> bool {
+        let address = url.host().and_then(|host| host.ip());
+        address.is_some_and(|address| !trunk::may_reach(address, &self.tenant_networks))
+    }
+}
+
+impl AttachmentServices for NodeServices {
+    fn open(&self, attachment: &Attachment, feedback: Arc<dyn Feedback>) -> Option<Box<dyn Consumer>> {
+        match attachment {
+            Attachment::Stream(stream) => Some(streams::open(self, stream, feedback)),
+            Attachment::Recording(file) => storage::open(self, file, feedback),
+            Attachment::Fork(_) => None,
+        }
+    }
+}
