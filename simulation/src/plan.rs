@@ -36,6 +36,8 @@ pub struct Plan {
     pub threads: u64,
     /// The number of nodes that replicate a call; 0: all.
     pub shard_size: u8,
+    /// Whether a cluster of up to five nodes has zones and weights. A plan without this key has them if four divides its seed.
+    pub zones: Option<bool>,
     /// The number of floating homes.
     pub homes: u8,
     /// The behaviour of each caller; each has its own address.
@@ -143,7 +145,8 @@ impl Plan {
 
     fn draw(seed: u64, cut: &Cut) -> Plan {
         let mut rng = Rng::from_u64(seed ^ SALT);
-        let nodes = nodes(seed, cut, &mut rng);
+        let mut options = Rng::from_u64(seed ^ OPTIONS);
+        let nodes = nodes(seed, cut, &mut rng, &mut options);
         let homes = 1 + rng.below(4) as u8;
         let glare = if rng.below(4) == 0 { 0.6 } else { 0.0 };
         let callers: Vec<Mix> = (0..=rng.below(3)).map(|_| mix(&mut rng, glare)).collect();
@@ -152,9 +155,11 @@ impl Plan {
         let mut variety = Variety::of(seed);
         cut.manner.into_iter().for_each(|choice| variety.choose(choice, seed));
         let mut planned = Plan { homes, callers, callees, limit, variety, seed, ..Plan::default() };
-        (planned.nodes, planned.threads) = (nodes, 1 + seed % 3);
-        planned.shard_size = cut.shard_size.unwrap_or_else(|| shard_size(seed, nodes));
-        planned.has_passwords = seed % if planned.shard_size > 0 { 5 } else { 25 } == 4;
+        planned.nodes = nodes;
+        planned.threads = 1 + options.below(3);
+        planned.zones = Some(options.below(4) == 0);
+        planned.shard_size = cut.shard_size.unwrap_or(shard_size(&mut options, nodes));
+        planned.has_passwords = options.below(if planned.shard_size > 0 { 5 } else { 25 }) == 0;
         if planned.shard_size > 0 && limit < 1_000 {
             // Large enough for something to be lent, and still reached.
             planned.limit += nodes as u32;
@@ -178,11 +183,13 @@ impl Plan {
         let any = |what: fn(Kind) -> bool| planned.faults.iter().any(|fault| what(fault.kind));
         let (named, guarded) = (any(Kind::needs_names), any(Kind::needs_guards));
         // An older program knows no shards, and so many nodes are seldom all upgraded in time.
-        let old = any(|kind| kind == Kind::RollingUpgrade) && (planned.shard_size == 0 || seed % 13 == 1);
+        let old =
+            any(|kind| kind == Kind::RollingUpgrade) && (planned.shard_size == 0 || options.below(13) == 0);
         (planned.named, planned.guarded, planned.old) = (named, guarded, old);
         if old {
             planned.deployment = planned.deployment.for_old_program();
         }
+        planned.take_desk();
         redirects::lure(&mut planned);
         let busy = cut.only.is_none() && fault::is_busy(&planned);
         if busy {
@@ -190,11 +197,10 @@ impl Plan {
         }
         planned
             .place(&mut rng, if busy || cut.busy { BUSY } else { u32::from(planned.shard_size.clamp(1, 3)) });
-        planned.take_desk();
         planned.homes = planned.variety.floating(homes);
         if cut.only.is_none() {
             planned.transfers = Transfer::draw_all(&planned);
-            planned.keep_floating();
+            planned.keep_floating(&mut options);
         }
         planned
     }
@@ -211,7 +217,7 @@ impl Plan {
         self.calls.truncate(cut.calls.unwrap_or(usize::MAX));
     }
 
-    /// The PBX that registers is a callee like others, behind those that gateways lead to.
+    /// The PBX that registers is a callee like others, behind those that gateways and redirects lead to.
     fn take_desk(&mut self) {
         let has_desk = self.variety.accounts.is_some_and(|accounts| accounts.desk);
         let mix = self.callees.first().filter(|_| has_desk).cloned();
@@ -220,11 +226,11 @@ impl Plan {
 
     /// Sets `keep-floating` in some small worlds of floating homes, with a limit that faults outlast or one that they
     /// do not.
-    fn keep_floating(&mut self) {
-        let Variety { homes, accounts, redirects, .. } = self.variety;
-        let is_plain = accounts.is_none() && redirects.is_none() && self.transfers.is_empty() && !self.old;
-        if self.seed % 5 == 3 && homes == Homes::Floating && self.shard_size == 0 && is_plain {
-            (self.guarded, self.keep_floating_ms) = (true, if self.seed % 2 == 1 { 3_000 } else { 60_000 });
+    fn keep_floating(&mut self, rng: &mut Rng) {
+        let is_possible = self.homes > 0 && self.shard_size == 0 && self.transfers.is_empty() && !self.old;
+        if rng.below(5) == 0 && is_possible {
+            self.guarded = true;
+            self.keep_floating_ms = if rng.below(2) == 0 { 3_000 } else { 60_000 };
         }
     }
 
@@ -346,7 +352,7 @@ impl Plan {
 
     /// The zone and the weight of a node, in large worlds and some of the others. The first five would be in two zones.
     pub fn seat(&self, id: u64) -> cluster::NodePlacement {
-        if self.nodes <= 5 && !self.seed.is_multiple_of(4) {
+        if self.nodes <= 5 && !self.zones.unwrap_or(self.seed.is_multiple_of(4)) {
             return cluster::NodePlacement::default();
         }
         let zone = Name::new(&format!("zone{}", id.saturating_sub(1) * 3 / self.nodes % 3)).ok();
@@ -409,8 +415,7 @@ impl Plan {
                 carrier.settings.redirect = redirects.settings();
             }
             carrier.targets = vec![SipTarget::parse(&format!("sip:{host}{over}")).expect("a target")];
-            let challenges = self.variety.manners.has(Manner::Challenge);
-            if challenges || self.variety.accounts.is_some_and(|it| it.at_callees) {
+            if self.has_accounts_at_callees() {
                 carrier.accounts = vec![accounts::given(&accounts::at_callee(place))];
             }
             Resource::Gateway(Box::new(carrier))
@@ -418,7 +423,8 @@ impl Plan {
         let carriers = (0..self.gateways()).map(carrier);
         let more = self.variety.accounts.map(|it| accounts::resources(self, &it)).unwrap_or_default();
         let help = self.variety.emergencies.then(|| self.emergency());
-        let forwarder = self.variety.redirects.and_then(|it| it.trunk()).into_iter().chain(help);
+        let forwarder =
+            self.variety.redirects.and_then(|it| it.trunk(self.prepaid().is_some())).into_iter().chain(help);
         let paid = self.prepaid().into_iter().flat_map(Prepaid::resources);
         let all = [Resource::Trunk(Box::new(pbx))].into_iter().chain(forwarder).chain(carriers).chain(more);
         let forwarded = if self.has_forwards() { forwards::resources(self) } else { Vec::new() };
@@ -434,6 +440,12 @@ impl Plan {
             }
         }
         all
+    }
+
+    /// Whether each gateway has an account at its callee.
+    pub fn has_accounts_at_callees(&self) -> bool {
+        self.variety.manners.has(Manner::Challenge)
+            || self.variety.accounts.is_some_and(|accounts| accounts.at_callees)
     }
 
     /// The callers' credentials, if their address is not enough.
@@ -466,7 +478,7 @@ impl Plan {
     /// The number of callees that are gateway targets; they come first.
     pub fn gateways(&self) -> usize {
         let beyond = self.variety.redirects.map_or(0, |it| usize::from(it.beyond));
-        self.desk().unwrap_or(self.callees.len() - beyond)
+        self.desk().unwrap_or(self.callees.len()) - beyond
     }
 
     /// The host of a callee, as gateways call it.
@@ -484,6 +496,7 @@ impl Default for Plan {
             nodes: 3,
             threads: 1,
             shard_size: 0,
+            zones: None,
             homes: 3,
             callers: Vec::new(),
             callees: Vec::new(),
@@ -504,20 +517,20 @@ impl Default for Plan {
 }
 
 /// Draws the number of nodes that found the cluster.
-fn nodes(seed: u64, cut: &Cut, rng: &mut Rng) -> u64 {
+fn nodes(seed: u64, cut: &Cut, rng: &mut Rng, options: &mut Rng) -> u64 {
     let few = if rng.below(8) == 0 { 5 } else { 3 };
     // More nodes than voters: expensive, so rare, and not among the suite's hundred seeds.
-    cut.nodes.unwrap_or(match seed % 64 {
+    cut.nodes.unwrap_or(match options.below(64) {
         _ if cut.only.is_some_and(Kind::needs_shards) => 6,
-        9 if seed > 100 => 9,
-        41 if seed > 100 => 15,
+        0 if seed > 100 => 9,
+        1 if seed > 100 => 15,
         _ => few,
     })
 }
 
 /// Most worlds that are large enough have shards.
-const fn shard_size(seed: u64, nodes: u64) -> u8 {
-    match (nodes, seed % 11) {
+fn shard_size(rng: &mut Rng, nodes: u64) -> u8 {
+    match (nodes, rng.below(11)) {
         (..6, _) | (_, 0) => 0,
         (10.., 1..=3) => 5,
         _ => 3,
@@ -641,6 +654,8 @@ pub fn is_callee(ip: IpAddr) -> bool {
 const SALT: u64 = 0x5EED_0F91_A75C_0DE5;
 /// Separates the random stream that picks each call's destination.
 const CALLED: u64 = 0x0DD5_0C4A_11ED_0A7E;
+/// Separates the random stream of the cluster's size and options.
+const OPTIONS: u64 = 0x0971_0A50_5123_0000;
 const OVERLOAD_MAX: u32 = 120;
 const BUSY: u32 = 8;
 /// The amounts by which successive timings shift the faults of a stored plan.

@@ -11,6 +11,7 @@ use trunk::{Name, Resource, Trunk};
 
 use crate::names::{DOMAIN, callee_of, name_of};
 use crate::plan::{self, Plan};
+use crate::prepaid;
 
 /// The redirect parameters of a world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -66,10 +67,14 @@ impl Redirects {
         }
     }
 
-    /// The trunk that forwards, where one does.
-    pub fn trunk(&self) -> Option<Resource> {
+    /// The trunk that forwards, where one does. It belongs to the callers' tenant, if that is prepaid.
+    pub fn trunk(&self, is_prepaid: bool) -> Option<Resource> {
         let mut trunk = Trunk::new(forwarder());
         trunk.settings.limits.concurrent = Some(FORWARDED_MAX);
+        if is_prepaid {
+            trunk.tenant = Some(prepaid::tenant());
+            trunk.tariff = Some(prepaid::tariff());
+        }
         self.forwards.then(|| Resource::Trunk(Box::new(trunk)))
     }
 }
@@ -90,12 +95,17 @@ pub fn widen(plan: &mut Plan) {
 pub fn lure(plan: &mut Plan) {
     let Some(Redirects { share, .. }) = plan.variety.redirects else { return };
     let gateways = plan.gateways();
-    let lists: Vec<_> = (0..plan.callees.len()).map(|place| contacts(plan, place)).collect();
+    let lists: Vec<_> = (0..callees(plan)).map(|place| contacts(plan, place)).collect();
     for ((place, mix), lists) in plan.callees.iter_mut().enumerate().zip(lists) {
         // Chains are longer than one now and then.
         mix.redirect = f64::from(share) / if place < gateways { 100.0 } else { 300.0 };
         mix.contacts = lists;
     }
+}
+
+/// The number of callees that gateways or redirects lead to: all but the PBX that registers.
+fn callees(plan: &Plan) -> usize {
+    plan.desk().unwrap_or(plan.callees.len())
 }
 
 /// The lists of Contacts of which a callee draws.
@@ -105,7 +115,7 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
     let callee = |place: usize, more: &str, q: &str| {
         at(&plan::callee(place).to_string(), &format!("{}{more}", over(place)), q)
     };
-    let others = (plan.gateways()..plan.callees.len()).chain(0..plan.gateways()).filter(|place| *place != me);
+    let others = (plan.gateways()..callees(plan)).chain(0..plan.gateways()).filter(|place| *place != me);
     let others: Vec<usize> = others.collect();
     let near = others.first().copied().unwrap_or(me);
     let far = others.get(1).copied().unwrap_or(near);

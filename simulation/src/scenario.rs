@@ -193,7 +193,9 @@ fn peer_state(plan: &Plan, world: &mut World) -> Vec<Peer> {
     });
     let callees = plan.callees.iter().enumerate().map(|(place, mix)| {
         let tcp = plan.variety.is_callee_over_tcp(place) && plan.desk() != Some(place);
-        let guard = plan.variety.manners.has(Manner::Challenge).then(|| accounts::guard(place));
+        // Only gateways have accounts with which a node can answer a challenge.
+        let challenges = plan.variety.manners.has(Manner::Challenge) && place < plan.gateways();
+        let guard = challenges.then(|| accounts::guard(place));
         (plan::callee(place), tcp, mix, Vec::new(), guard)
     });
     let peers = callers.chain(callees).map(|(at, tcp, mix, calls, guard)| {

@@ -78,17 +78,14 @@ impl Variety {
         let gateways_forbid = rng.below(6) == 0;
         let media = rng.below(2) == 0;
         let callees_end = rng.below(3) == 0;
-        // No hold in worlds with media: a held end receives no RTP, which is not a media fault.
-        let holds = rng.below(2) == 0 && !media;
+        let holds = rng.below(2) == 0;
         let tcp = if rng.below(4) == 0 { rng.below(256) as u8 } else { 0 };
         let redirects = Redirects::of(seed);
-        // One of the two at a time: both stand at the end of the callees.
-        let accounts = if redirects.is_none() { Accounts::of(seed) } else { None };
+        let accounts = Accounts::of(seed);
         let insides = Rng::from_u64(seed ^ INSIDES).below(5) == 0;
         let watchful = Rng::from_u64(seed ^ WATCHFUL).below(5) == 0;
         let emergencies = Rng::from_u64(seed ^ EMERGENCIES).below(6) == 0;
-        // Emergency calls ignore credit, and a forwarding trunk would be charged as well.
-        let prepaid = Prepaid::of(seed).filter(|_| !emergencies && redirects.is_none());
+        let prepaid = Prepaid::of(seed);
         Variety {
             homes,
             trunk_forbids,
@@ -100,16 +97,11 @@ impl Variety {
             redirects,
             insides,
             watchful,
-            emergencies: emergencies && redirects.is_none() && accounts.is_none(),
+            emergencies,
             accounts,
-            // Peers in worlds with redirects or accounts have their own behaviours.
-            manners: if redirects.is_none() && accounts.is_none() {
-                manners::of(seed)
-            } else {
-                Manners::default()
-            },
+            manners: manners::of(seed),
             prepaid,
-            decks: seed % 8 == 5,
+            decks: rng.below(8) == 0,
             forwards: crate::forwards::of(seed)
                 && redirects.is_none()
                 && accounts.is_none()

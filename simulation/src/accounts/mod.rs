@@ -220,7 +220,7 @@ pub fn username(account: u8) -> String {
 
 /// The registrar's address.
 pub fn at() -> SocketAddr {
-    SocketAddr::new([10, 0, 4, 1].into(), 5060)
+    SocketAddr::new([10, 0, 6, 1].into(), 5060)
 }
 
 /// The address of the unknown source.

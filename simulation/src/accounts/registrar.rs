@@ -245,9 +245,9 @@ mod tests {
         let nonce = field(challenge.split_once(": ").expect("a line").1, "nonce").expect("it has one");
         let claim = |realm: &str, password: &str| {
             let said =
-                response(("acct-1", realm, password), ("REGISTER", "sip:10.0.4.1"), (nonce, "00000001", "c"));
+                response(("acct-1", realm, password), ("REGISTER", "sip:10.0.6.1"), (nonce, "00000001", "c"));
             format!(
-                "Digest username=\"acct-1\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"sip:10.0.4.1\", \
+                "Digest username=\"acct-1\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"sip:10.0.6.1\", \
                  response=\"{said}\", qop=auth, nc=00000001, cnonce=\"c\""
             )
         };

@@ -23,8 +23,8 @@ impl NoLeak {
         let registered: Vec<String> = (1..=accounts.count).map(accounts::username).collect();
         let mut owners: BTreeMap<String, IpAddr> =
             registered.iter().map(|name| (name.clone(), accounts::at().ip())).collect();
-        if accounts.at_callees {
-            let callees = 0..plan.desk().unwrap_or(plan.callees.len());
+        if plan.has_accounts_at_callees() {
+            let callees = 0..plan.gateways();
             owners.extend(callees.map(|place| (accounts::at_callee(place), plan::callee(place).ip())));
         }
         NoLeak { owners, registered }

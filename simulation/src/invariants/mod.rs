@@ -407,7 +407,9 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(EmergencyCallsPass::new(plan.variety)),
         Box::new(Hidden::new(effects.clone())),
     ]);
-    all.extend(plan.prepaid().map(|prepaid| Box::new(PaidFor::new(prepaid)) as Box<dyn Invariant>));
+    all.extend(
+        plan.prepaid().map(|prepaid| Box::new(PaidFor::new(prepaid, plan.variety)) as Box<dyn Invariant>),
+    );
     all.extend(
         (0..plan.transfers.len()).map(|place| Box::new(PaidFor::of_transfer(place)) as Box<dyn Invariant>),
     );
@@ -433,10 +435,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     if !plan.variety.manners.is_empty() {
         all.push(Box::new(RightNextHop::new(effects.clone())));
     }
-    // Worlds with accounts route calls to registered Contacts, and have no redirects.
-    if plan.variety.accounts.is_none() {
-        all.push(Box::new(Redirected::new(plan, effects.clone())));
-    }
+    all.push(Box::new(Redirected::new(plan, effects.clone())));
     all
 }
 

@@ -10,12 +10,15 @@ use trunk::Name;
 
 use super::{Invariant, View};
 use crate::prepaid::{Prepaid, tenant};
+use crate::sip_text::number_in;
 use crate::transfers;
+use crate::variety::Variety;
 
 /// I-50, in a world where calls cost something.
 #[derive(Debug)]
 pub struct PaidFor {
     prepaid: Prepaid,
+    variety: Variety,
     tenant: Name,
     /// The amount of each CDR, by its number.
     billed: BTreeMap<u64, u64>,
@@ -25,13 +28,13 @@ pub struct PaidFor {
 
 impl PaidFor {
     /// Creates the check for this prepaid mode.
-    pub fn new(prepaid: Prepaid) -> PaidFor {
-        PaidFor { prepaid, tenant: tenant(), billed: BTreeMap::new(), reported: BTreeSet::new() }
+    pub fn new(prepaid: Prepaid, variety: Variety) -> PaidFor {
+        PaidFor { prepaid, variety, tenant: tenant(), billed: BTreeMap::new(), reported: BTreeSet::new() }
     }
 
     /// Creates the check for the tenant of a transfer, by its place in the plan.
     pub(super) fn of_transfer(place: usize) -> PaidFor {
-        PaidFor { tenant: transfers::name_of(place), ..PaidFor::new(Prepaid::Time) }
+        PaidFor { tenant: transfers::name_of(place), ..PaidFor::new(Prepaid::Time, Variety::plain()) }
     }
 
     /// Whether the tenant pays for a CDR. The callers' tenant pays for all but those of transfers.
@@ -40,11 +43,18 @@ impl PaidFor {
         names.find(|name| transfers::is_name(name.as_str())).cloned().unwrap_or_else(tenant) == self.tenant
     }
 
+    /// Whether an emergency call ended when the tenant had no money left. It reserves none, and is charged what is free.
+    fn is_emergency_without_money(&self, cdr: &Cdr) -> bool {
+        matches!(self.prepaid, Prepaid::Calls(_))
+            && number_in(cdr.to.as_bytes()).is_some_and(|number| self.variety.is_emergency(number))
+            && cdr.events.iter().any(|event| event == "balance-used-up")
+    }
+
     /// Compares the amount of a CDR with the recomputed cost. Returns the violation, if any.
     fn check_amount(&self, cdr: &Cdr, amount: Option<u64>, now: Instant) -> Option<String> {
         let lasted = cdr.answered_at.map(|answered| u64::try_from(cdr.ended_at.0 - answered.0).unwrap_or(0));
         let cost = lasted.map_or(0, |ms| self.prepaid.cost(ms));
-        if amount == Some(cost) {
+        if amount == Some(cost) || (amount == Some(0) && self.is_emergency_without_money(cdr)) {
             return None;
         }
         let found = format!("call {} costs {cost} millionths, and its record says {amount:?}", cdr.id);

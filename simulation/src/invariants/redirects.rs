@@ -15,6 +15,7 @@ use machine::Instant;
 use trunk::{Party, Scope};
 
 use super::{Invariant, Sent, View, number_of};
+use crate::accounts::is_desks;
 use crate::fault::Effects;
 use crate::plan::{self, Plan, is_callee, is_caller};
 use crate::redirects::{self, Fate, fate};
@@ -29,6 +30,8 @@ pub struct Redirected {
     forwards: bool,
     /// Gateways' targets, from their hosts on.
     gateways: BTreeSet<String>,
+    /// The calls to the PBX that registers. They go to its Contact, and it redirects none.
+    to_desk: BTreeSet<u32>,
     calls: BTreeMap<u32, Chain>,
     /// Of each call, how many attempts were seen, and for whom the last one was.
     parties: BTreeMap<CallId, (usize, Party)>,
@@ -170,8 +173,11 @@ impl Redirected {
     pub fn new(plan: &Plan, effects: Arc<Effects>) -> Redirected {
         let over = |place| if plan.variety.is_callee_over_tcp(place) { ";transport=tcp" } else { "" };
         let gateways = (0..plan.gateways()).map(|place| format!("{}{}", plan.host_of(place), over(place)));
+        let is_to_desk =
+            |number: &u32| plan.desk().is_some() && is_desks(*number) && !plan.variety.is_emergency(*number);
         Redirected {
             effects,
+            to_desk: plan.calls.iter().map(|call| call.number).filter(is_to_desk).collect(),
             max_hops: plan.variety.redirects.map_or(0, |it| it.max_hops),
             forwards: plan.variety.redirects.is_some_and(|it| it.forwards),
             gateways: gateways.collect(),
@@ -202,6 +208,9 @@ impl Redirected {
 
     /// Checks a message from a node.
     fn says(&mut self, number: u32, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
+        if self.to_desk.contains(&number) {
+            return None;
+        }
         let (to, max_hops) = (sent.to.ip(), self.max_hops);
         let strict = !self.forwards
             && !self.effects.is_harmed(number)

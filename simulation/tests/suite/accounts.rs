@@ -28,12 +28,12 @@ fn count(trace: &str, words: &[&str]) -> usize {
 #[test]
 fn nodes_register_callees_challenge_the_pbx_is_called_and_the_stranger_knocks_in_vain() {
     let mut missing = vec![
-        ("node 1 registers", &["put@1 ", "> 10.0.4.1:5060", "REGISTER"][..]),
-        ("node 2 registers", &["put@2 ", "> 10.0.4.1:5060", "REGISTER"]),
-        ("node 3 registers", &["put@3 ", "> 10.0.4.1:5060", "REGISTER"]),
-        ("the registrar challenges", &["put@0 10.0.4.1:5060", "401 Unauthorized"]),
-        ("the registrar grants", &["put@0 10.0.4.1:5060", "200 OK"]),
-        ("the registrar is busy", &["put@0 10.0.4.1:5060", "503 Service"]),
+        ("node 1 registers", &["put@1 ", "> 10.0.6.1:5060", "REGISTER"][..]),
+        ("node 2 registers", &["put@2 ", "> 10.0.6.1:5060", "REGISTER"]),
+        ("node 3 registers", &["put@3 ", "> 10.0.6.1:5060", "REGISTER"]),
+        ("the registrar challenges", &["put@0 10.0.6.1:5060", "401 Unauthorized"]),
+        ("the registrar grants", &["put@0 10.0.6.1:5060", "200 OK"]),
+        ("the registrar is busy", &["put@0 10.0.6.1:5060", "503 Service"]),
         ("a PBX registers", &["put@0 10.0.2.", ":5070", "REGISTER"]),
         ("it is called where it is", &["put@", "INVITE sip:desk-1@10.0.2."]),
         ("a callee challenges", &["put@0 10.0.2.", "407 Proxy"]),
