@@ -250,12 +250,13 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     }
     figures.branches = once_more(&members, &oracle, clock.now());
     let stories = peer_state.stories.into_inner();
-    figures.judged = judge(&oracle, clock.now(), &stories, &effects, plan);
+    judge(&oracle, clock.now(), &stories, &effects, plan);
     left::judge(&oracle, clock.now(), &stories, &effects, plan);
     let (at, up, waiting, links) = (clock.now(), members.up(), members.waiting(), &*world.links);
     let violations =
         oracle.end(&View { at, nodes: &nodes, moved: &nodes, up: &up, waiting: &waiting, links });
     figures.placed = stories.calls.len();
+    figures.judged = JudgedCalls::count(&effects, stories.calls.keys().copied());
     let answered = |story: &&crate::peers::Story| story.callees.iter().any(|end| end.answered.is_some());
     figures.answered = stories.calls.values().filter(answered).count();
     let made = nodes.iter().map(|node| node.cluster().read(cluster::State::cdrs_made));

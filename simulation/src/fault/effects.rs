@@ -8,6 +8,7 @@ use std::time::Duration;
 use machine::Instant;
 
 use super::Kind;
+use crate::invariants::Exception;
 use crate::sip_text::number_in;
 
 /// The number of effects of each kind of fault, and the calls that the network has harmed.
@@ -34,6 +35,8 @@ struct Done {
     idle: BTreeMap<u64, Vec<(Instant, Instant)>>,
     /// Calls whose home was lost and that another home adopted.
     adopted: BTreeMap<u32, Adoption>,
+    /// The exceptions that checks have made, by call.
+    exceptions: BTreeMap<u32, BTreeSet<Exception>>,
 }
 
 /// The adoption of a call by another home.
@@ -56,6 +59,16 @@ impl Effects {
         if times > 0 {
             *self.lock().counts.entry(kind).or_default() += times;
         }
+    }
+
+    /// Records that a check was skipped or relaxed for a call, which is then not judged in full.
+    pub fn except(&self, call_number: u32, exception: Exception) {
+        self.lock().exceptions.entry(call_number).or_default().insert(exception);
+    }
+
+    /// The exceptions that were made for a call.
+    pub fn exceptions(&self, call_number: u32) -> BTreeSet<Exception> {
+        self.lock().exceptions.get(&call_number).cloned().unwrap_or_default()
     }
 
     /// A fault has harmed this datagram.

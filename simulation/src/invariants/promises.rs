@@ -26,9 +26,23 @@ pub struct JudgedCalls {
     pub exceptions: BTreeMap<Exception, usize>,
 }
 
+impl JudgedCalls {
+    /// Sums the exceptions of these calls, after the last check has run.
+    pub fn count(effects: &Effects, call_numbers: impl IntoIterator<Item = u32>) -> JudgedCalls {
+        let mut counts = JudgedCalls::default();
+        for number in call_numbers {
+            let exceptions = effects.exceptions(number);
+            counts.in_full += usize::from(exceptions.is_empty());
+            for exception in exceptions {
+                *counts.exceptions.entry(exception).or_default() += 1;
+            }
+        }
+        counts
+    }
+}
+
 /// Judges all calls, when all should be over.
-pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) -> JudgedCalls {
-    let mut counts = JudgedCalls::default();
+pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) {
     let called = |number: u32| plan.calls.iter().find(|call| call.number == number);
     for (number, story) in &stories.calls {
         let (harmed, limited) = (effects.is_harmed(*number), effects.is_limited(*number));
@@ -40,9 +54,8 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
         for (clause, found) in verdict.violations {
             oracle.found(at, clause, format!("call #{number}: {found}"));
         }
-        counts.in_full += usize::from(verdict.exceptions.is_empty());
         for exception in verdict.exceptions {
-            *counts.exceptions.entry(exception).or_default() += 1;
+            effects.except(*number, exception);
         }
     }
     let changed = effects.counts().contains_key(&Kind::Corruption);
@@ -58,7 +71,6 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
     if let (true, Some(stray)) = (harmless && !effects.any_adopted(), stories.strays.first()) {
         oracle.found(at, STRAY, stray.clone());
     }
-    counts
 }
 
 const SURVIVES: &str = "I-8 an answered call survives";
