@@ -341,6 +341,7 @@ impl Proposer {
         drop(stream);
         self.shared.commits.record(self.shared.clock.now().since(under_way.since), outcomes.len());
         for (index, ask) in under_way.asks {
+            debug_assert!(index < outcomes.len(), "each command has an outcome");
             if let Some(outcome) = outcomes.get(index) {
                 // The receiver may have been dropped.
                 drop(ask.send(outcome.clone()));
@@ -405,6 +406,8 @@ impl Stream {
 
     /// Closes the open batch and puts it under way.
     fn seal(&mut self, now: Instant, pace: &Pace, time: ClusterTime) -> Arc<Stamped> {
+        debug_assert!(self.under_way.is_none(), "one batch is in flight at a time");
+        debug_assert!(!self.fenced, "a fenced process proposes nothing");
         // A Boot has no sequence number: it starts the incarnation that numbers its batches.
         if self.incarnation.0 != 0 {
             self.seq += 1;
@@ -416,6 +419,7 @@ impl Stream {
             before < BATCH_MAX
         };
         let taken = self.open.iter().take_while(fits).count();
+        debug_assert!(taken > 0, "a batch has a command");
         let rest = self.open.split_off(taken);
         let commands = std::mem::replace(&mut self.open, rest);
         let (mine, later) = std::mem::take(&mut self.asks).into_iter().partition(|(at, _)| *at < taken);

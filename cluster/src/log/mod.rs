@@ -380,6 +380,8 @@ impl Shared {
     }
 
     fn start_write(self: &Arc<Self>, inner: &mut Inner) {
+        debug_assert!(inner.writing.is_none(), "one write is in flight at a time");
+        debug_assert!(inner.flushing.is_empty(), "the callbacks of the last write have run");
         let (header, group) = inner.take_group(self.segment_len);
         inner.flushing = std::mem::take(&mut inner.waiting);
         inner.writing = Some(self.clock.now());
@@ -403,6 +405,7 @@ impl Shared {
     }
 
     fn submit(self: &Arc<Self>, op: DiskOp) {
+        debug_assert!(matches!(op, DiskOp::Write { .. }), "only writes take the lane of the log");
         let DiskOp::Write { file, at, bytes } = op else { return };
         let (shared, name) = (self.clone(), file.clone());
         let done = move |result, bytes| shared.written(&name, at, result, bytes);
@@ -417,6 +420,7 @@ impl Shared {
                 return inner.follows.take().map_or((), |group| self.submit(group));
             }
             Ok(()) => {
+                debug_assert!(inner.writing.is_some(), "a write completes once");
                 let began = inner.writing.take().unwrap_or_default();
                 self.syncs.record(self.clock.now().since(began), bytes.len());
                 inner.health = LogHealth::Writing;

@@ -146,6 +146,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 self.exchange.followers.call_all();
             }
             self.place(|place| {
+                debug_assert!(
+                    place.label.last.is_none_or(|last| last.index < at.index),
+                    "entries apply in order"
+                );
                 place.label.last = Some(at);
                 if let EntryPayload::Membership(membership) = entry.payload {
                     place.label.membership = StoredMembershipOf::<TypeConfig>::new(Some(at), membership);

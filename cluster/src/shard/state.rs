@@ -246,7 +246,8 @@ impl ShardState {
 
     fn forget(&mut self, id: CallId) -> Option<Arc<CallRecord>> {
         let record = self.calls.remove(&id)?;
-        self.dialogs.remove(&record.admit.key.dialog);
+        let was_indexed = self.dialogs.remove(&record.admit.key.dialog).is_some();
+        debug_assert!(was_indexed, "the index has the dialog of {id}");
         Some(record)
     }
 

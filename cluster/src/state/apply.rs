@@ -8,6 +8,7 @@ use serde::Serialize;
 use trunk::{Kind, Name, Resource, Resources};
 
 use super::billing::Bookkeeper;
+use super::consistency::debug_assert_call;
 use super::digest::{self, Mixer};
 use super::quality::Counter;
 use super::shards::{Escrow, Ledger};
@@ -56,7 +57,9 @@ impl State {
                 if !step.state.shards.is_empty() && step.recalls(*epoch, command) && can_wait {
                     return Outcome::Lent;
                 }
-                Outcome::Call(step.run(*epoch, command))
+                let outcome = step.run(*epoch, command);
+                debug_assert_call(self, *call);
+                Outcome::Call(outcome)
             }
             Command::PutResources(set) => {
                 Outcome::Put(self.put(&third_release::read(self, batch, set), deltas))

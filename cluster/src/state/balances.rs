@@ -139,6 +139,11 @@ impl Balances {
         self.all.is_empty() && self.reserves.is_empty()
     }
 
+    /// Whether money is reserved for a call.
+    pub(super) fn has_reservation(&self, call: CallId) -> bool {
+        self.reserves.contains_key(&call)
+    }
+
     pub(super) fn get(&self, tenant: &Name) -> Option<&Balance> {
         self.all.get(tenant)
     }
@@ -483,13 +488,15 @@ impl Balances {
             }
         });
         self.digest = self.digest.wrapping_add(of_reserve(call, &reserve));
-        self.reserves.insert(call, reserve);
+        let replaced = self.reserves.insert(call, reserve);
+        debug_assert!(replaced.is_none(), "{call} has two reservations");
     }
 
     fn give_back(&mut self, call: CallId) -> Option<Reserve> {
         let reserve = self.reserves.remove(&call)?;
         self.digest = self.digest.wrapping_sub(of_reserve(call, &reserve));
         self.change(&reserve.tenant, |balance| {
+            debug_assert!(balance.reserved.0 >= reserve.covered.cost.0, "a balance counts each reservation");
             balance.reserved = Money(balance.reserved.0.saturating_sub(reserve.covered.cost.0));
         });
         Some(reserve)

@@ -56,6 +56,7 @@ impl Calls {
     }
 
     pub(super) fn remove(&mut self, id: CallId) {
+        debug_assert!(self.records.contains_key(&id), "{id} ends twice");
         if let Some(record) = self.records.remove(&id) {
             self.uncount(LiveCall::Full(&record));
             self.digest = self.digest.wrapping_sub(digest::of_call(&record));
@@ -68,6 +69,7 @@ impl Calls {
         id: CallId,
         change: impl FnOnce(&mut CallRecord),
     ) -> Option<&Arc<CallRecord>> {
+        debug_assert!(self.records.contains_key(&id), "{id} changes and has no record");
         let record = self.records.get_mut(&id)?;
         let before = digest::of_call(record);
         let (home, was_answered) = (record.home, LiveCall::Full(record).answered_at().is_some());
@@ -129,6 +131,7 @@ impl Calls {
             self.queues.remove(record);
         }
         let Some(key) = caller_and_callee(call) else { return };
+        debug_assert!(self.callers.contains_key(&key), "the index has the caller of every live call");
         match self.callers.get_mut(&key) {
             Some(count @ 2..) => *count -= 1,
             _ => drop(self.callers.remove(&key)),

@@ -250,6 +250,7 @@ impl State {
 
     /// Assigns a home to a node, or to none. Always starts a new epoch.
     fn give(&mut self, id: HomeId, to: Option<NodeId>, deltas: &mut Vec<Delta>) {
+        debug_assert!(self.roster.homes().contains_key(&id), "only an existing home is assigned");
         let Some(home) = self.roster.homes().get(&id) else { return };
         assert!(
             to.is_none_or(|to| self.roster.nodes().get(&to).is_some_and(|node| node.alive)),

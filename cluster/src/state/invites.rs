@@ -65,6 +65,7 @@ impl Invites {
     /// Marks a call as ended or refused, to be forgotten after 64·T1. Until then, any node that receives a
     /// retransmission repeats the refusal to a caller that missed it.
     pub(super) fn finish(&mut self, key: &InviteKey, refused: Option<u16>, now: ClusterTime) {
+        debug_assert!(self.decided.contains_key(&key.dialog), "an INVITE is remembered while its call lives");
         if let Some(decided) = self.decided.get_mut(&key.dialog) {
             decided.refused = refused;
         }

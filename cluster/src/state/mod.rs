@@ -13,6 +13,7 @@ mod call_counts;
 mod calls;
 mod cdrs;
 mod certificate;
+mod consistency;
 mod digest;
 mod enrolments;
 mod health;

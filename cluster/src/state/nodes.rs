@@ -189,6 +189,7 @@ impl State {
             self.roster.set_node(id, Some(node));
             deltas.push(Delta::Evicted(id));
             self.orphan_homes(id, deltas);
+            debug_assert!(self.held(id).is_empty(), "the evicted node {id} keeps a home");
             if planted("bindings-die-with-their-node") {
                 self.bindings.lose(id);
             }

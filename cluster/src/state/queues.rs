@@ -36,6 +36,7 @@ impl Queues {
 
     pub(super) fn remove(&mut self, record: &CallRecord) {
         let (Some(ivr), Some(place)) = (&record.ivr, record.queue()) else { return };
+        debug_assert!(self.lengths.contains_key(&queue_of(ivr)), "a queue counts each of its callers");
         if let Some(length @ 2..) = self.lengths.remove(&queue_of(ivr)) {
             self.lengths.insert(queue_of(ivr), length - 1);
         }

@@ -80,6 +80,11 @@ impl Slots {
         self.by_scope.get(scope).map_or(0, OrdSet::len)
     }
 
+    /// Whether a call holds a slot.
+    pub(super) fn is_held(&self, call: CallId, slot: &Slot) -> bool {
+        self.by_scope.get(&slot.scope).is_some_and(|holders| holders.contains(&(call, slot.side)))
+    }
+
     /// Every scope with held slots, and their holders.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Scope, &OrdSet<(CallId, Side)>)> {
         self.by_scope.iter()

@@ -364,6 +364,7 @@ impl Step<'_> {
 
     /// The call is answered. A forwarded leg costs from its own answer on, which may come long after that of a flow.
     fn start_charging(&mut self) {
+        debug_assert!(self.state.call(self.call).is_some(), "an answered call has a record");
         let Some(record) = self.state.calls.records().get(&self.call) else { return };
         let (answered, in_flow, leg) = (record.moments.answered, record.is_in_flow(), self.call.forwarded());
         self.state.balances.answered(self.call, answered);

@@ -260,6 +260,7 @@ impl Dialog {
             dialog.timers.set(Timer::Expiry, now + expires);
             dialog.session_ends = Some(now + left);
         }
+        dialog.assert_invariants();
         dialog
     }
 
@@ -399,6 +400,7 @@ impl Dialog {
                 }
             }
         }
+        self.assert_invariants();
     }
 
     /// The next thing to do; `None` when there is nothing left.
@@ -475,6 +477,21 @@ impl Dialog {
             && let Some(invite) = self.ours.or(self.theirs)
         {
             self.state.invite_exchanged = invite.exchanged;
+        }
+    }
+
+    /// Asserts that the timers agree with the state. It holds after every input.
+    pub(crate) fn assert_invariants(&self) {
+        let runs = |timer| self.timers.get(timer).is_some();
+        assert!(!self.ended || self.timers.is_empty(), "an ended dialog has no timers");
+        assert_eq!(runs(Timer::Expiry), self.session_ends.is_some(), "a running session has an expiry");
+        if runs(Timer::Refresh) {
+            assert!(runs(Timer::Expiry), "only a running session is refreshed");
+            let refresher = self.state.session.map(|session| session.refresher);
+            assert_eq!(refresher, Some(Refresher::Us), "only the refresher refreshes");
+        }
+        for timer in [Timer::Provisional, Timer::NoPrack] {
+            assert_eq!(runs(timer), self.awaits_prack(), "{timer:?} runs while a PRACK is awaited");
         }
     }
 }

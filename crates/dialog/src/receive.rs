@@ -55,6 +55,17 @@ impl Dialog {
         has_sdp: bool,
         chance: u64,
     ) -> Result<Received, Reject> {
+        let received = self.handle_request(request, has_sdp, chance);
+        self.assert_invariants();
+        received
+    }
+
+    fn handle_request(
+        &mut self,
+        request: &Message<'_>,
+        has_sdp: bool,
+        chance: u64,
+    ) -> Result<Received, Reject> {
         if !self.owns(request) {
             return Err(Reject::NoSuchDialog);
         }
@@ -238,6 +249,7 @@ impl Dialog {
             (Method::Prack, _) => self.offer.settled(Carrier::Prack),
             _ => {} // Other methods leave the dialog as it is.
         }
+        self.assert_invariants();
     }
 
     fn accept_refresh(&mut self, now: Instant) {
@@ -284,6 +296,7 @@ impl Dialog {
         self.ack_awaited = None;
         self.offer.settled(Carrier::Invite);
         self.timers.clear(Timer::Refresh);
+        self.assert_invariants();
     }
 }
 

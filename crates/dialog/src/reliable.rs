@@ -74,6 +74,7 @@ impl Dialog {
         self.unacknowledged = Some(Unacknowledged { message, interval, has_sdp });
         self.timers.set(Timer::Provisional, now + interval);
         self.timers.set(Timer::NoPrack, now + self.settings.t1.saturating_mul(64));
+        self.assert_invariants();
     }
 
     /// Whether a 2xx may be sent now: not while a reliable provisional that carries a session description has no
@@ -92,12 +93,11 @@ impl Dialog {
     }
 
     pub(crate) fn resend_provisional(&mut self, now: Instant) {
-        if let Some(unacknowledged) = &mut self.unacknowledged {
-            self.outputs.push(Output::Send(unacknowledged.message.clone()));
-            // RFC 3262 §3: the interval doubles, without a cap.
-            unacknowledged.interval = unacknowledged.interval.saturating_mul(2);
-            self.timers.set(Timer::Provisional, now + unacknowledged.interval);
-        }
+        let unacknowledged = self.unacknowledged.as_mut().expect("the timer is cleared with its response");
+        self.outputs.push(Output::Send(unacknowledged.message.clone()));
+        // RFC 3262 §3: the interval doubles, without a cap.
+        unacknowledged.interval = unacknowledged.interval.saturating_mul(2);
+        self.timers.set(Timer::Provisional, now + unacknowledged.interval);
     }
 
     pub(crate) fn stop_provisional(&mut self) {

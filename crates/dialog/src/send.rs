@@ -89,11 +89,24 @@ impl Dialog {
             Method::Bye => self.end(),
             _ => {} // Other methods leave the dialog as it is.
         }
+        self.assert_invariants();
     }
 
     /// Takes a response of the peer to a request of ours. `has_sdp`: it carries a session description; `chance`
     /// draws the wait after a 491.
     pub fn receive_response(
+        &mut self,
+        now: Instant,
+        response: &Message<'_>,
+        has_sdp: bool,
+        chance: u64,
+    ) -> Result<Answered, PeerError> {
+        let answered = self.handle_response(now, response, has_sdp, chance);
+        self.assert_invariants();
+        answered
+    }
+
+    fn handle_response(
         &mut self,
         now: Instant,
         response: &Message<'_>,
@@ -163,6 +176,7 @@ impl Dialog {
             _ => {} // Nothing of the dialog waits for other methods.
         }
         self.refresh_again(now);
+        self.assert_invariants();
         verdict(status)
     }
 

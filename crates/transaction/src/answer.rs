@@ -61,6 +61,14 @@ impl Answer2xx {
         self.outputs.push(outcome);
         self.outputs.push(Output::Terminated);
     }
+
+    /// Asserts that the timers and the stored message are those of the state.
+    fn assert_invariants(&self) {
+        self.deadlines.assert_running(match self.message {
+            Some(_) => &[Timer::Answer, Timer::Unacknowledged],
+            None => &[],
+        });
+    }
 }
 
 impl Machine for Answer2xx {
@@ -77,6 +85,7 @@ impl Machine for Answer2xx {
             (Some(_), ServerInput::Respond { .. }) => {}
             (None, _) => {} // Nothing can change any more.
         }
+        self.assert_invariants();
     }
 
     fn handle_timeout(&mut self, now: Instant) {
@@ -90,6 +99,7 @@ impl Machine for Answer2xx {
                 _ => self.end(Output::TimedOut(Timer::Unacknowledged)),
             }
         }
+        self.assert_invariants();
     }
 
     fn poll_output(&mut self) -> Option<Output> {

@@ -24,6 +24,16 @@ impl Deadlines {
         self.slots = [None; 2];
     }
 
+    /// Asserts that these timers run, and no others.
+    #[track_caller]
+    pub(crate) fn assert_running(&self, timers: &[Timer]) {
+        let running = || self.slots.iter().flatten();
+        assert!(
+            running().count() == timers.len() && running().all(|(timer, _)| timers.contains(timer)),
+            "the state needs the timers {timers:?}, and has {self:?}"
+        );
+    }
+
     /// The earlier deadline.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.slots.iter().flatten().map(|(_, at)| *at).min()

@@ -126,6 +126,25 @@ impl InviteClient {
         self.deadlines.clear_all();
         self.outputs.push(Output::Terminated);
     }
+
+    /// Asserts that the timers and the stored message are those of the state.
+    fn assert_invariants(&self) {
+        self.deadlines.assert_running(match self.state {
+            State::Calling if self.reliable => &[Timer::B],
+            State::Calling => &[Timer::A, Timer::B],
+            State::Proceeding if self.cancel => &[Timer::Cancelled],
+            State::Accepted => &[Timer::M],
+            State::Completed => &[Timer::D],
+            State::Proceeding | State::Terminated => &[],
+        });
+        if self.state != State::Completed {
+            assert_eq!(
+                self.message.is_none(),
+                self.is_final(),
+                "the INVITE is kept until its final response"
+            );
+        }
+    }
 }
 
 impl Machine for InviteClient {
@@ -174,6 +193,7 @@ impl Machine for InviteClient {
             (State::Accepted, ClientInput::TransportError) => {}
             (State::Terminated, _) => {} // Nothing can change any more.
         }
+        self.assert_invariants();
     }
 
     fn handle_timeout(&mut self, now: Instant) {
@@ -191,6 +211,7 @@ impl Machine for InviteClient {
                 _ => self.terminate(), // D and M: the time of absorbing is over.
             }
         }
+        self.assert_invariants();
     }
 
     fn poll_output(&mut self) -> Option<Output> {

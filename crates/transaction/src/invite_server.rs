@@ -92,6 +92,27 @@ impl InviteServer {
         self.deadlines.clear_all();
         self.outputs.push(Output::Terminated);
     }
+
+    /// Asserts that the timers and the stored message are those of the state.
+    fn assert_invariants(&self) {
+        if planted("refused-call-never-forgotten") {
+            return;
+        }
+        self.deadlines.assert_running(match self.state {
+            State::Accepted => &[Timer::L],
+            State::Completed if self.reliable => &[Timer::H],
+            State::Completed => &[Timer::G, Timer::H],
+            State::Confirmed => &[Timer::I],
+            State::Proceeding | State::Terminated => &[],
+        });
+        if self.is_final() {
+            assert_eq!(
+                self.last.is_some(),
+                self.state == State::Completed,
+                "a refusal is kept until its ACK"
+            );
+        }
+    }
 }
 
 impl Machine for InviteServer {
@@ -134,6 +155,7 @@ impl Machine for InviteServer {
             (State::Accepted | State::Completed, ServerInput::Respond { .. }) => {}
             (State::Confirmed | State::Terminated, _) => {} // Nothing can change any more.
         }
+        self.assert_invariants();
     }
 
     fn handle_timeout(&mut self, now: Instant) {
@@ -151,6 +173,7 @@ impl Machine for InviteServer {
                 _ => self.terminate(), // I and L: the time of absorbing is over.
             }
         }
+        self.assert_invariants();
     }
 
     fn poll_output(&mut self) -> Option<Output> {

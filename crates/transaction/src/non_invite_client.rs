@@ -65,6 +65,17 @@ impl NonInviteClient {
         self.deadlines.clear_all();
         self.outputs.push(Output::Terminated);
     }
+
+    /// Asserts that the timers and the stored message are those of the state.
+    fn assert_invariants(&self) {
+        self.deadlines.assert_running(match self.state {
+            State::Trying | State::Proceeding if self.reliable => &[Timer::F],
+            State::Trying | State::Proceeding => &[Timer::E, Timer::F],
+            State::Completed => &[Timer::K],
+            State::Terminated => &[],
+        });
+        assert_eq!(self.request.is_none(), self.is_final(), "the request is kept until its final response");
+    }
 }
 
 impl Machine for NonInviteClient {
@@ -98,6 +109,7 @@ impl Machine for NonInviteClient {
             (State::Completed, ClientInput::Response { .. } | ClientInput::TransportError) => {}
             (State::Terminated, ClientInput::Response { .. } | ClientInput::TransportError) => {}
         }
+        self.assert_invariants();
     }
 
     fn handle_timeout(&mut self, now: Instant) {
@@ -119,6 +131,7 @@ impl Machine for NonInviteClient {
                 _ => self.terminate(), // K: the time of absorbing is over.
             }
         }
+        self.assert_invariants();
     }
 
     fn poll_output(&mut self) -> Option<Output> {

@@ -55,6 +55,21 @@ impl NonInviteServer {
         self.deadlines.clear_all();
         self.outputs.push(Output::Terminated);
     }
+
+    /// Asserts that the timers and the stored message are those of the state.
+    fn assert_invariants(&self) {
+        self.deadlines.assert_running(match self.state {
+            State::Completed => &[Timer::J],
+            State::Proceeding | State::Terminated => &[],
+        });
+        if self.is_final() {
+            assert_eq!(
+                self.last.is_some(),
+                self.state == State::Completed,
+                "the response is kept for timer J"
+            );
+        }
+    }
 }
 
 impl Machine for NonInviteServer {
@@ -91,6 +106,7 @@ impl Machine for NonInviteServer {
             (State::Proceeding | State::Completed, ServerInput::Ack) => {}
             (State::Terminated, _) => {} // Nothing can change any more.
         }
+        self.assert_invariants();
     }
 
     fn handle_timeout(&mut self, now: Instant) {
@@ -98,6 +114,7 @@ impl Machine for NonInviteServer {
         if self.deadlines.expired(now).is_some() {
             self.terminate();
         }
+        self.assert_invariants();
     }
 
     fn poll_output(&mut self) -> Option<Output> {

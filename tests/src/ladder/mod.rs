@@ -7,6 +7,7 @@
 mod draft;
 mod leg;
 mod outside;
+mod panics;
 mod peer;
 mod pki;
 mod resources;
@@ -55,6 +56,7 @@ impl Ladder {
     pub fn configured(seed: u64, resources: &str, change: impl Fn(NodeConfig) -> NodeConfig) -> Ladder {
         let alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
         simulation::interpose(seed);
+        panics::record();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime without input and output needs nothing of the system");
         let stage = RefCell::new(runtime.block_on(Stage::new(seed, change)));
@@ -315,8 +317,12 @@ impl Ladder {
 
 impl Drop for Ladder {
     fn drop(&mut self) {
-        if std::thread::panicking() {
+        let caught = panics::take_first();
+        if std::thread::panicking() || caught.is_some() {
             println!("{}", self.stage.borrow().text());
+        }
+        if !std::thread::panicking() {
+            assert_eq!(caught, None, "a task or actor of the ladder panicked");
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Calls message by message, as in RFC 3665, through production nodes in virtual time. [`tests::ladder`] has the verbs.
 
+mod assertions;
 mod bindings;
 mod caller_name;
 mod carrier_registration;

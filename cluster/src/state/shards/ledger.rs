@@ -12,6 +12,7 @@ use super::escrow::{Escrow, Need};
 use super::{Shard, Wish};
 use crate::command::Batch;
 use crate::shard::{Admitted, CallSummary, MessageBatch, Order, ShardCommand, ShardEvent, ShardId};
+use crate::state::consistency::debug_assert_call;
 use crate::state::{Delta, State};
 
 /// The state, as it keeps account of shards.
@@ -136,6 +137,7 @@ impl Ledger<'_> {
         }
         let state = &mut *self.state;
         admitted.proof.iter().for_each(|proof| _ = state.proofs.take(proof, state.time));
+        debug_assert!(state.shards.get(id).is_some(), "only the events of a known shard are read");
         let Some(shard) = state.shards.all.get_mut(&id) else { return };
         if shard.withdrawn.remove(&call) {
             return shard.post.write(Order::Forget(call));
@@ -164,6 +166,7 @@ impl Ledger<'_> {
 
         self.deltas.push(Delta::Summary(summary.clone()));
         state.calls.insert_summary(summary);
+        debug_assert_call(state, call);
     }
 
     fn end(&mut self, cdr: Arc<Cdr>, refused: Option<u16>) {
@@ -176,6 +179,7 @@ impl Ledger<'_> {
         self.state.slots.release(summary.id, &summary.slots);
         self.state.invites.finish(&summary.key, refused, self.state.time);
         self.state.keep_cdr(cdr, self.deltas);
+        debug_assert_call(self.state, summary.id);
     }
 
     fn fetch(&mut self, by: NodeId, calls: &[Arc<CallRecord>]) {
@@ -239,6 +243,7 @@ impl Ledger<'_> {
         let summary = self.remove(record.id)?;
         let record = summary.keyed(record);
         self.state.calls.insert(record.clone());
+        debug_assert_call(self.state, record.id);
         Some((summary.shard, record))
     }
 

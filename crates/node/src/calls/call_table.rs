@@ -54,7 +54,8 @@ const LINGERING_MAX: usize = 16_384;
 impl CallTable {
     /// Adds a call.
     pub(crate) fn insert(&mut self, id: CallId, live: Live) {
-        self.by_id.insert(id, Box::new(live));
+        let replaced = self.by_id.insert(id, Box::new(live));
+        debug_assert!(replaced.is_none(), "{id} is in the table twice");
     }
 
     /// Marks a call as ended. Returns a call to evict if too many linger.

@@ -130,6 +130,7 @@ impl Dispatcher {
         // in between.
         let is_alone = self.common.emergencies.committer(call.id).is_node();
         let thread = if is_alone { 0 } else { lock(&self.shares).next() };
+        debug_assert!(thread <= self.further.len(), "a call is assigned to an existing thread");
         lock(&self.common.directory).insert(call.id, call.key, thread, call.is_in_setup());
         self.threads().nth(thread).unwrap_or(&self.main).on_its_thread(move |calls| calls.begin(call));
     }

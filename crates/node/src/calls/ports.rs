@@ -93,6 +93,7 @@ fn bind(site: &Site, home: &Home, session: Session, first: u8, ports: &Ports) ->
 fn draw(home: &Home, now: Instant, streams: usize, ranges: Ranges) -> Option<(Vec<PortPair>, Ports)> {
     let taken = home.ports.take(now, streams, &within(home, ranges), ranges.is_emergency)?;
     let rtp = |pairs: &[PortPair]| pairs.iter().map(|pair| pair.rtp()).collect();
+    assert_eq!(taken.len(), 2 * streams, "each stream has a pair of ports on each side");
     let (ingress, egress) = taken.split_at(streams);
     let ports = Ports { ingress: rtp(ingress), egress: rtp(egress) };
     Some((taken, ports))
@@ -241,6 +242,7 @@ impl Calls {
     /// Adds ports to those that a call holds until it releases them or ends.
     fn hold_ports(&self, id: CallId, ports: Vec<PortPair>) {
         if let Some(live) = lock(&self.table).get_mut(id) {
+            debug_assert!(ports.iter().all(|pair| !live.ports.contains(pair)), "{id} holds a port twice");
             live.ports.extend(ports);
         }
     }

@@ -73,6 +73,7 @@ impl Table {
         if let Some((_, key)) = self.queue.pop_front() {
             self.responses.remove(&key);
         }
+        debug_assert_eq!(self.responses.len(), self.queue.len(), "each cached response expires once");
     }
 }
 

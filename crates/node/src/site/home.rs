@@ -96,7 +96,8 @@ impl OpenEnd {
 
 impl Drop for OpenEnd {
     fn drop(&mut self) {
-        self.0.open_ends.fetch_sub(1, Ordering::Relaxed);
+        let before = self.0.open_ends.fetch_sub(1, Ordering::Relaxed);
+        debug_assert!(before > 0, "each abandoned INVITE is counted");
     }
 }
 
@@ -196,7 +197,8 @@ impl Homes {
         for (_, at) in &home.context().addresses {
             table.by_address.insert(*at, home.id);
         }
-        table.by_id.insert(home.id, home);
+        let replaced = table.by_id.insert(home.id, home);
+        debug_assert!(replaced.is_none(), "a home is released before it is acquired again");
     }
 
     /// Removes a home.

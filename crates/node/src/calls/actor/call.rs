@@ -154,7 +154,7 @@ impl Actor for CallActor {
 
     // The machine is made here and not in `pre_start`: from here on the supervisor learns of a failure.
     async fn post_start(&self, me: ActorRef<Msg>, state: &mut Self::State) -> Result<(), ActorProcessingErr> {
-        let Some(state) = state else { return Ok(()) };
+        let state = state.as_mut().expect("an actor starts with the state of its call");
         match state.begin.take() {
             Some((context, Begin::Inquiry(arrival, findings))) => {
                 let slow = arrival.findings.is_pending.then(|| self.calls.site.sleep(SLOW));
@@ -278,6 +278,7 @@ impl CallActor {
 
     /// The call has been idle: its own deadline counts again, and its actor stops.
     fn end_idling(&self, state: &mut State) {
+        assert!(state.early.is_empty(), "an idle call has handled its buffered inputs");
         let next = state.call.as_ref().and_then(|call| call.poll_timeout());
         self.calls.wheel.set(state.id, state.deadline, next);
         (state.deadline, state.is_idling) = (next, false);
@@ -309,7 +310,8 @@ impl CallActor {
     /// Creates the state machine.
     fn make(&self, me: &ActorRef<Msg>, state: &mut State) {
         let (now, wall) = self.time(state.since);
-        let Some((context, begin)) = state.begin.take() else { return };
+        assert!(state.call.is_none(), "a call has one machine");
+        let (context, begin) = state.begin.take().expect("a machine is made once");
         // The call may have been abandoned before its actor first ran. The ports that its machine binds would then
         // leak.
         let mut is_abandoned = !self.calls.is_with(state.id, me.get_id());
@@ -431,7 +433,11 @@ impl CallActor {
                 Output::Ask(question) => self.ask(me, &state.tasks, *question),
                 Output::Relay(change) => self.relay(me, state.id, &state.committer, change),
                 Output::Event(event) => self.calls.note(state.id, event),
-                Output::Ended(remains) => ended = Some(remains),
+                Output::Ended(remains) => {
+                    assert!(ended.is_none(), "a call ends once");
+                    assert_eq!(call.poll_timeout(), None, "an ended call has no deadline");
+                    ended = Some(remains);
+                }
             }
         }
         ports::track_waiting(&self.calls, &state.home, state.id, call.waits_for(), &mut state.waiting);
@@ -534,8 +540,8 @@ impl CallActor {
                     media::set(&self.calls.site, session, index, RelayEntry { unleased, ..*entry });
                 }
             }
-            // Handled in `pump`.
             RelayChange::Add(..) | RelayChange::Borrow(..) | RelayChange::Count | RelayChange::LastPacket => {
+                unreachable!("`pump` handles the changes that have a result")
             }
             RelayChange::Speak(index, speech) => {
                 if let Some((_, media)) = self.calls.media(id) {
