@@ -122,6 +122,8 @@ pub struct Dialog {
     pub(crate) ack_awaited: Option<u32>,
     /// The CSeq of the INVITE that our last reliable provisional answered.
     pub(crate) reliable_cseq: u32,
+    /// The last CSeq that this node has taken; 0 before the first.
+    last_cseq: u32,
     pub(crate) unacknowledged: Option<Unacknowledged>,
     /// The Contact of the peer's request; it becomes the remote target with our 2xx.
     pub(crate) target_offered: Option<Arc<str>>,
@@ -280,6 +282,7 @@ impl Dialog {
             ours: pending.filter(|_| state.role == Role::Uac),
             theirs: pending.filter(|_| state.role == Role::Uas),
             reliable_cseq: state.invite_cseq,
+            last_cseq: 0,
             state,
             settings,
             update_ours: None,
@@ -364,7 +367,13 @@ impl Dialog {
 
     /// The next CSeq of ours, or what must be recorded before there is one.
     pub fn take_cseq(&mut self) -> Result<u32, NeedsReservation> {
-        self.state.cseq.take()
+        self.last_cseq = self.state.cseq.take()?;
+        Ok(self.last_cseq)
+    }
+
+    /// Whether this node has taken a higher CSeq, so that a request with this one would be out of order.
+    pub fn is_overtaken(&self, cseq: u32) -> bool {
+        cseq < self.last_cseq
     }
 
     /// Numbers up to `reserved_to` are recorded.

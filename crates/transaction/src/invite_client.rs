@@ -75,6 +75,11 @@ impl InviteClient {
         !matches!(self.state, State::Calling | State::Proceeding)
     }
 
+    /// Whether the peer may not have the request yet: no response came, not even a provisional one.
+    pub fn awaits_first_response(&self) -> bool {
+        self.state == State::Calling
+    }
+
     /// Whether the transaction may be forgotten.
     pub fn is_terminated(&self) -> bool {
         self.state == State::Terminated

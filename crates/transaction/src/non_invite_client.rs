@@ -54,6 +54,11 @@ impl NonInviteClient {
         matches!(self.state, State::Completed | State::Terminated)
     }
 
+    /// Whether the peer may not have the request yet: no response came, not even a provisional one.
+    pub fn awaits_first_response(&self) -> bool {
+        self.state == State::Trying
+    }
+
     /// Whether the transaction may be forgotten.
     pub fn is_terminated(&self) -> bool {
         self.state == State::Terminated

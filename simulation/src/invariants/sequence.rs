@@ -44,13 +44,7 @@ impl Leg {
         if matches!(method, "ACK" | "CANCEL") || self.branches.get(message.branch) == Some(&number) {
             return None;
         }
-        // A probe's first copy may not have left a node whose address was still shut, and the BYE does not wait for it.
-        let is_late_probe =
-            method == "OPTIONS" && !self.to_tag.is_empty() && !self.branches.values().any(|it| *it == number);
-        // Nor do other requests wait for a NOTIFY, or for a REFER whose CSeq is being committed.
-        let is_late_transfer =
-            matches!(method, "REFER" | "NOTIFY") && !self.branches.values().any(|it| *it == number);
-        let wrong = number <= self.cseq && self.cseq > 0 && !is_late_probe && !is_late_transfer;
+        let wrong = number <= self.cseq && self.cseq > 0;
         let found = wrong.then(|| format!("{method} has CSeq {number} after {}", self.cseq));
         self.branches.insert(message.branch.to_owned(), number);
         self.cseq = self.cseq.max(number);
@@ -119,6 +113,15 @@ mod tests {
         sequence.answered.insert(("c".to_owned(), peer), vec!["first".to_owned(), "second".to_owned()]);
         let dialog = |to_tag| sequence.dialog(&SipText { to_tag, ..message("BYE", 2, "b", "t") }, peer);
         assert_eq!(["first", "second", "unknown"].map(dialog), ["", "second", ""]);
+    }
+
+    #[test]
+    fn i12_no_method_may_come_below_a_sent_number() {
+        for method in ["OPTIONS", "REFER", "NOTIFY"] {
+            let mut leg = Leg::default();
+            assert_eq!(leg.sends(&SipText { to_tag: "u", ..message("BYE", 3, "a", "t") }, "BYE"), None);
+            assert!(leg.sends(&message(method, 2, "b", "t"), method).is_some(), "{method}");
+        }
     }
 
     #[test]

@@ -190,6 +190,14 @@ impl Ladder {
         self.with(|stage| stage.world.links.isolate(&[node]));
     }
 
+    /// Lets time pass, in which the network loses every datagram from and to an address.
+    pub fn lose_datagrams_of(&self, peer: &str, time: Duration) {
+        let cut = simulation::PacketFault::Cut(address(peer).ip());
+        self.with(|stage| stage.world.wire.set_weather(0, Some(cut)));
+        self.wait(time);
+        self.with(|stage| stage.world.wire.set_weather(0, None));
+    }
+
     /// From now on the home's hook takes this long.
     pub fn delay_hook(&self, delay: Duration) {
         self.with(|stage| stage.world.guards.delay(delay));

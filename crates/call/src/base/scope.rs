@@ -230,6 +230,23 @@ impl Scope {
         self.output(Output::Send { flow, bytes });
     }
 
+    /// The position among the pending outputs at which this buffer is first sent.
+    pub fn position_of_send(&self, message: &Bytes) -> Option<usize> {
+        self.outputs.iter().position(
+            |output| matches!(output, Output::Send { bytes, .. } if bytes.as_ptr() == message.as_ptr()),
+        )
+    }
+
+    /// Makes sure that `message` is sent before `later`, which is among the pending outputs.
+    pub fn send_before(&mut self, flow: Flow, message: &Bytes, later: &Bytes) {
+        let before = self.position_of_send(later).expect("the later message is pending");
+        match self.position_of_send(message) {
+            Some(position) if position < before => {}
+            Some(position) => self.outputs.make_contiguous()[before..=position].rotate_right(1),
+            None => self.outputs.insert(before, Output::Send { flow, bytes: message.clone() }),
+        }
+    }
+
     /// Proposes a command, and stores the action that waits for its commit.
     pub fn command(&mut self, command: CallCommand, waiting: Waiting) {
         self.waiting.push_back(waiting);

@@ -24,6 +24,7 @@ use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::deferred::Deferred;
 use crate::dialogs::exchange::Kind;
 use crate::dialogs::message::Verdict;
+use crate::dialogs::request_order;
 use crate::flow::application::{Application, Next, Runner};
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
@@ -412,6 +413,8 @@ impl Call {
         if self.cx.is_over() && self.invitation.as_ref().is_some_and(|it| it.is_refused()) {
             self.end_setup();
         }
+        let of_transfers = self.transfers.iter().flat_map(|transfers| transfers.requests());
+        request_order::repeat_earlier(&mut self.cx, self.dialogs.exchanges().requests().chain(of_transfers));
         let has_requests = self.dialogs.settle(&mut self.cx) | self.abandoned.settle();
         let is_busy = || {
             self.invitation.is_some()

@@ -166,6 +166,8 @@ impl Dialogs {
             .map(|it| dialog::Body { content_type: content_type.unwrap_or(it.content_type), ..it });
         let sent =
             match self.passed_cseq(side.other(), asked).filter(|_| self.exchanges.sent(index).is_none()) {
+                // The previous owner may have sent this REFER, so a new CSeq could transfer the call twice.
+                Some(cseq) if self.is_overtaken(side, cseq) => None,
                 Some(cseq) => self
                     .legs
                     .get(side)

@@ -280,6 +280,11 @@ impl Client {
         either!(Client, self, m => m.is_final())
     }
 
+    /// Whether no response came, not even a provisional one.
+    pub fn awaits_first_response(&self) -> bool {
+        either!(Client, self, m => m.awaits_first_response())
+    }
+
     pub fn is_terminated(&self) -> bool {
         either!(Client, self, m => m.is_terminated())
     }
@@ -367,6 +372,11 @@ impl Exchanges {
 
     pub(super) fn all_sent(&mut self) -> impl Iterator<Item = &mut Sent> {
         self.all.iter_mut().filter_map(|exchange| exchange.sent.as_mut())
+    }
+
+    /// The requests that the exchanges have sent.
+    pub fn requests(&self) -> impl Iterator<Item = &Sent> + Clone {
+        self.all.iter().filter_map(|exchange| exchange.sent.as_ref())
     }
 
     /// The side and the request of the exchange at `index`, and its number.

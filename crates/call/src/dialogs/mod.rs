@@ -18,6 +18,7 @@ pub(crate) mod new_invite;
 pub(crate) mod outbound;
 pub(crate) mod refer;
 pub(crate) mod rehome;
+pub(crate) mod request_order;
 mod requests;
 mod responses;
 pub(crate) mod signature;
@@ -75,6 +76,8 @@ pub(crate) struct Dialogs {
     liveness: Option<Box<Liveness>>,
     /// The REFERs that were passed on, newest first.
     passed_refers: Vec<PassedRefer>,
+    /// The side whose requests wait behind a REFER, while the CSeq of that REFER is being committed.
+    held_for_refer: Option<Side>,
     /// The last CSeq of a request in an early dialog with a callee.
     spent: u32,
 }

@@ -19,6 +19,11 @@ impl Outbound {
         Outbound { sent, status: None }
     }
 
+    /// The request and its transaction.
+    pub const fn sent(&self) -> &Sent {
+        &self.sent
+    }
+
     /// Gives whether the response is to this request.
     pub fn receive(&mut self, now: Instant, response: &Message<'_>) -> bool {
         let is_own = response.top_via().is_ok_and(|via| via.branch == Some(&self.sent.branch[..]));

@@ -104,6 +104,21 @@ impl Dialogs {
         self.passed_refers.truncate(PASSED_MAX);
     }
 
+    /// Makes further requests to a side wait behind a REFER whose CSeq is being committed.
+    pub const fn hold_for_refer(&mut self, side: Side) {
+        self.held_for_refer = Some(side);
+    }
+
+    /// Ends that wait, and returns the side whose queued requests are due after the REFER.
+    pub const fn end_hold_for_refer(&mut self) -> Option<Side> {
+        self.held_for_refer.take()
+    }
+
+    /// Whether a request with this CSeq would be out of order on a side's leg.
+    pub fn is_overtaken(&self, side: Side, cseq: u32) -> bool {
+        self.dialog(side).is_some_and(|dialog| dialog.is_overtaken(cseq))
+    }
+
     /// Remembers the CSeq of a REFER that was sent again with credentials. Gives whether there is a new one.
     pub fn note_resent_refers(&mut self) -> bool {
         let open = self.exchanges.iter().filter(|it| it.kind.method() == Method::Refer && it.is_unanswered());

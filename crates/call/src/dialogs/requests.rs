@@ -57,7 +57,7 @@ impl Dialogs {
         }
     }
 
-    /// Whether a side's leg has no CSeq left. If so, the request waits for the next reservation.
+    /// Whether a side's leg has no CSeq left, or that of a REFER is being committed. If so, the request waits for the commit.
     pub(super) fn awaits_numbers(
         &mut self,
         cx: &mut Scope,
@@ -65,11 +65,12 @@ impl Dialogs {
         request: impl FnOnce() -> Queued,
     ) -> bool {
         let has_none = self.dialog(side).is_some_and(|dialog| dialog.state().cseq.left() == 0);
-        if has_none {
+        let must_wait = has_none || self.held_for_refer == Some(side);
+        if must_wait {
             self.queued.push((side, request()));
             self.keep_numbers(cx, side);
         }
-        has_none
+        must_wait
     }
 
     /// Reserves the next block of CSeqs before the last one runs out.
@@ -129,6 +130,8 @@ impl Dialogs {
             return self.queued.push((side, Queued::Bye(reason)));
         }
         leg.dialog.ack_timed_out();
+        // A BYE does not wait for a REFER, which is then never sent.
+        self.held_for_refer.take_if(|held| *held == side);
         if self.awaits_numbers(cx, side, || Queued::Bye(reason.clone())) {
             return;
         }
@@ -137,6 +140,7 @@ impl Dialogs {
             reason => [&b"Reason: SIP;cause=200;text="[..], &quoted(reason), b"\r\n"].concat(),
         };
         self.send_own(cx, side, Method::Bye, extra, None);
+        self.drop_queued(side);
     }
 
     /// Sends an in-dialog OPTIONS, to find out whether a peer is still there.

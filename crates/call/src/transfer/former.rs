@@ -12,6 +12,7 @@ use trunk::Party;
 use super::notifier::Notifier;
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
+use crate::dialogs::exchange::Sent;
 use crate::dialogs::leg::{Leg, LegId, Legs};
 use crate::dialogs::message::Request;
 use crate::media::Described;
@@ -88,6 +89,15 @@ impl Former {
         if matches!(self.state, State::Reporting | State::Waiting(_)) {
             self.state = State::Due;
         }
+    }
+
+    /// The NOTIFYs and the BYE in progress.
+    pub fn requests(&self) -> impl Iterator<Item = &Sent> + Clone {
+        let bye = match &self.state {
+            State::Closing(bye) => Some(bye.sent()),
+            _ => None,
+        };
+        self.notifiers.iter().filter_map(Notifier::request).chain(bye)
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {

@@ -34,7 +34,7 @@ use swap::Stale;
 use crate::base::hangup::Hangup;
 use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::Dialogs;
-use crate::dialogs::exchange::Kind;
+use crate::dialogs::exchange::{Kind, Sent};
 use crate::dialogs::leg::Leg;
 use crate::media::Media;
 use crate::wire::reject::Answer;
@@ -78,6 +78,12 @@ impl Transfers {
     /// The side whose replacement is being committed.
     pub const fn swapped(&self) -> Option<Side> {
         self.swapped
+    }
+
+    /// The in-dialog requests in progress, on present and former legs.
+    pub fn requests(&self) -> impl Iterator<Item = &Sent> + Clone {
+        let former = self.former.iter().flat_map(Former::requests);
+        self.notifiers.iter().filter_map(Notifier::request).chain(former)
     }
 
     /// Whether a request still waits for its response, so that a call which has ended must stay.

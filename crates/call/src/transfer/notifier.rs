@@ -7,6 +7,7 @@ use sip::{Message, Method};
 
 use super::dialer::RINGS_MAX;
 use crate::base::scope::Scope;
+use crate::dialogs::exchange::Sent;
 use crate::dialogs::leg::Leg;
 use crate::dialogs::message::Request;
 use crate::dialogs::outbound::Outbound;
@@ -47,6 +48,12 @@ impl Notifier {
 
     pub const fn is_sending(&self) -> bool {
         matches!(self.state, State::Reporting(..))
+    }
+
+    /// The NOTIFY in progress.
+    pub fn request(&self) -> Option<&Sent> {
+        let State::Reporting(_, request) = &self.state else { return None };
+        Some(request.sent())
     }
 
     /// The transfer has reached this status. A final one stays.

@@ -22,6 +22,15 @@ impl Transferring<'_> {
 
     /// Sends the queued REFERs whose CSeqs are committed, and proposes a CSeq for the next one.
     pub(super) fn tend_passing(&mut self) {
+        let held = self.dialogs.end_hold_for_refer();
+        self.send_refers(held.is_some());
+        if let Some(side) = held {
+            self.dialogs.send_queued(self.cx, self.media, side);
+        }
+    }
+
+    /// `is_unsent`: this node has just committed the CSeq of the first REFER, so no node has sent it.
+    fn send_refers(&mut self, mut is_unsent: bool) {
         while let Some(&number) = self.state.passing.first() {
             let exchanges = &self.dialogs.exchanges();
             let index =
@@ -30,13 +39,16 @@ impl Transferring<'_> {
                 index.and_then(|index| Some((index, exchanges.request(index)?)))
             {
                 let refer = refer.view();
-                if self.dialogs.passed_cseq(from, &refer).is_none() {
+                // A request that can't wait, such as a PRACK, may have left during the commit.
+                let is_outdated = |cseq| is_unsent && self.dialogs.is_overtaken(from.other(), cseq);
+                if self.dialogs.passed_cseq(from, &refer).is_none_or(is_outdated) {
                     let received = refer.cseq().map_or(0, |(number, _)| number);
                     return self.propose_passed(from, received);
                 }
                 self.dialogs.send_on(self.cx, self.media, index);
             }
             self.state.passing.remove(0);
+            is_unsent = false;
         }
     }
 
@@ -45,6 +57,7 @@ impl Transferring<'_> {
         let Some(far) = far else { return };
         if let Ok(sent) = far.dialog_mut().take_cseq() {
             self.dialogs.note_passed(PassedRefer { from, received, sent });
+            self.dialogs.hold_for_refer(from.other());
             self.commit();
         }
         self.dialogs.keep_numbers(self.cx, from.other());

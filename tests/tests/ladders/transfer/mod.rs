@@ -6,6 +6,7 @@ mod parties;
 mod passed_on;
 mod paused;
 mod refused;
+mod request_order;
 mod takeover;
 
 use std::time::Duration;
