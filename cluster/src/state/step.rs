@@ -453,7 +453,12 @@ impl Step<'_> {
         if planted("forwarding-unbilled") {
             forwarding = None;
         }
-        if let Some(forwarding) = forwarding {
+        if let Some(mut forwarding) = forwarding {
+            if self.state.version().orders_forwarded_times() {
+                // The leg may have started on a node whose clock is ahead (I-30).
+                let latest = forwarding.answered_at.unwrap_or(forwarding.ended_at);
+                forwarding.started_at = forwarding.started_at.min(latest);
+            }
             self.state.keep_cdr(Arc::new(forwarding), self.deltas);
         }
     }

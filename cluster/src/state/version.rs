@@ -92,6 +92,8 @@ gates! {
         has_ratings,
         /// Whether a queue's `max_length` is enforced.
         limits_queues,
+        /// Whether the CDR of a forwarded leg starts no later than its answer and its end, whatever the clocks were.
+        orders_forwarded_times,
         /// Whether an import marks the blocked rates of its deck.
         marks_imported_blocks,
         /// Whether resources and plans record the SIP targets that a tenant has named.
