@@ -210,6 +210,10 @@ impl Calls {
 
     /// Proposes a command of a call; its outcome comes to the call's actor.
     pub(crate) fn propose(self: &Arc<Calls>, by: &Committer, id: CallId, home: &Home, command: CallCommand) {
+        if matches!(command, CallCommand::Change(Change::End(_))) {
+            // No successor sends the BYE of a call whose end is committed.
+            self.outlet.flush_before_proposal();
+        }
         let known = if by.is_node() { self.common.emergencies.note(id, &command) } else { None };
         match known {
             Some(outcome) => drop(self.tell(id, Msg::input(Input::Applied(outcome)))),

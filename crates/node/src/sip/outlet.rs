@@ -88,6 +88,13 @@ impl Outlet {
         }
     }
 
+    /// Sends the queued datagrams of a further thread, so that they leave before the main thread commits a proposal.
+    pub(crate) fn flush_before_proposal(&self) {
+        if self.to_main.is_some() {
+            self.outbox.flush();
+        }
+    }
+
     /// Signals `done` when all earlier messages have reached their socket or connection.
     pub(crate) fn flush(&self, done: oneshot::Sender<()>) {
         self.outbox.flush();
