@@ -157,6 +157,18 @@ impl Site<'_> {
         }));
     }
 
+    /// Whether the node that was named by mistake has left the state but is still a member. Only the same order, given
+    /// again, completes that.
+    pub(super) fn is_half_removed(&self) -> bool {
+        let Some(wrong) = self.errand.as_ref().and_then(|errand| errand.wrong).map(call::NodeId) else {
+            return false;
+        };
+        let newest = self.members.alive().into_iter().max_by_key(|node| node.cluster().applied());
+        newest.is_some_and(|newest| {
+            newest.cluster().read(|state| state.node(wrong).is_none()) && !is_gone(&newest, wrong)
+        })
+    }
+
     /// Handles the node that was named by mistake: it keeps serving, or its machine is taken away. `is_told`: the order
     /// succeeded, whether or not the running nodes know that.
     pub(super) fn see_what_was_removed(&mut self, is_told: bool) {

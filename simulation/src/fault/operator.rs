@@ -214,7 +214,7 @@ impl Site<'_> {
             }
             return self.take_another_id();
         }
-        if step == Some(Step::Wrong) && self.world.clock.now() >= plan::CALM {
+        if step == Some(Step::Wrong) && self.world.clock.now() >= plan::CALM && !self.is_half_removed() {
             self.see_what_was_removed(false);
             return self.done_with();
         }
