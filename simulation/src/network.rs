@@ -351,7 +351,7 @@ impl Wire {
         if !self.guards.has(life.node(), from.ip()) {
             // ENETUNREACH: the address is on no interface of this machine.
             self.trace.datagram(now, ("unsent", life.node()), from, to, &bytes);
-            self.effects.lost_to(&bytes);
+            self.effects.transmitted(now, to, &bytes, None);
             return;
         }
         let from = lock(&self.nat).get(&from).map_or(from, |port| SocketAddr::new(from.ip(), *port));
@@ -362,6 +362,7 @@ impl Wire {
         }
         let Some(to) = self.through_nat(to) else {
             self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
+            self.effects.transmitted(now, to, &bytes, None);
             return self.effects.harm(crate::fault::Kind::NatRebinding, &bytes);
         };
         let Some((from, to)) = self.route(from, to) else {
@@ -370,11 +371,13 @@ impl Wire {
         let mut weather = lock(&self.weather);
         if weather.is_fair() {
             drop(weather);
+            self.effects.transmitted(now, to, &bytes, Some(Duration::ZERO));
             self.launch_datagram(from, to, bytes);
             return;
         }
         let copies = weather.meet(from.ip(), to.ip(), &bytes, &self.effects);
         drop(weather);
+        self.effects.transmitted(now, to, &bytes, copies.iter().map(|(late, _)| *late).min());
         if copies.is_empty() {
             self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
         }

@@ -41,7 +41,7 @@ impl PeerBehaviour {
             (Start::Request("ACK"), _, true) => {
                 let sent = self.unacknowledged.remove(id).unwrap_or_default();
                 // An ACK that the network lost counts as another fault.
-                let harmed = message.number.is_some_and(|number| self.effects.is_harmed(number));
+                let harmed = message.number.is_some_and(|number| self.effects.is_affected(number));
                 (sent > 1 && !harmed).then_some(Kind::LostAck)
             }
             (Start::Request("CANCEL"), _, true) => Some(Kind::Cancel),

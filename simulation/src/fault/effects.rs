@@ -8,8 +8,10 @@ use std::time::Duration;
 use machine::Instant;
 
 use super::Kind;
+use super::delivery::Delivery;
 use crate::invariants::Exception;
-use crate::sip_text::number_in;
+use crate::plan::is_caller;
+use crate::sip_text::{header, number_in};
 
 /// The number of effects of each kind of fault, and the calls that the network has harmed.
 #[derive(Debug, Default)]
@@ -18,8 +20,14 @@ pub struct Effects(Mutex<Done>);
 #[derive(Debug, Default)]
 struct Done {
     counts: BTreeMap<Kind, u64>,
-    /// Calls of which a datagram was harmed, and whether its bytes were changed.
-    harmed: BTreeMap<u32, bool>,
+    /// Calls of which a fault has affected a message.
+    affected: BTreeMap<u32, Delivery>,
+    /// Calls of which the network has changed bytes.
+    corrupted: BTreeSet<u32>,
+    /// Calls of which a message or an open transaction was lost with its connection.
+    disconnected: BTreeSet<u32>,
+    /// Calls for which a target's name had no address, or a wrong one.
+    misresolved: BTreeSet<u32>,
     /// Calls for which a node sent a message into a connection that the peer had lost.
     unheard: BTreeSet<u32>,
     /// Connections that are over.
@@ -66,30 +74,64 @@ impl Effects {
         self.lock().exceptions.entry(call_number).or_default().insert(exception);
     }
 
+    /// Records the exception, if there is one. Returns whether there is.
+    pub fn excuses(&self, call_number: u32, exception: Option<Exception>) -> bool {
+        if let Some(exception) = exception {
+            self.except(call_number, exception);
+        }
+        exception.is_some()
+    }
+
+    /// The exception for a call whose messages did not arrive, by harm or because their address was lost.
+    pub fn harm_or_adoption(&self, number: u32) -> Option<Exception> {
+        self.harm_to(number).or(self.adoption(number).and(Some(Exception::FixedHomeLost)))
+    }
+
     /// The exceptions that were made for a call.
     pub fn exceptions(&self, call_number: u32) -> BTreeSet<Exception> {
         self.lock().exceptions.get(&call_number).cloned().unwrap_or_default()
     }
 
-    /// A fault has harmed this datagram.
+    /// A fault has affected this datagram. [`Effects::transmitted`] takes the result.
     pub fn harm(&self, kind: Kind, bytes: &[u8]) {
         let mut done = self.lock();
         *done.counts.entry(kind).or_default() += 1;
         if let Some(number) = number_in(bytes) {
-            *done.harmed.entry(number).or_default() |= kind == Kind::Corruption;
+            done.affected.entry(number).or_default();
+            if kind == Kind::Corruption {
+                done.corrupted.insert(number);
+                // The checks of messages skip the call from here on.
+                done.exceptions.entry(number).or_default().insert(Exception::CorruptedMessage);
+            }
         }
     }
 
-    /// A machine could not send this datagram: to its call that is as if the network had lost it.
-    pub fn lost_to(&self, bytes: &[u8]) {
-        if let Some(number) = number_in(bytes) {
-            self.lock().harmed.entry(number).or_default();
+    /// A datagram was sent. Its first copy arrives later than usual by `delay`, or with `None` not at all.
+    pub fn transmitted(&self, now: Instant, to: SocketAddr, bytes: &[u8], delay: Option<Duration>) {
+        let mut done = self.lock();
+        if delay.is_some() && done.affected.is_empty() {
+            return;
+        }
+        let Some(number) = number_in(bytes) else { return };
+        // Nothing retransmits an unreliable 1xx without SDP, and a caller needs none.
+        let is_optional = bytes.starts_with(b"SIP/2.0 1")
+            && bytes.ends_with(b"\r\n\r\n")
+            && is_caller(to.ip())
+            && header(bytes, "RSeq").is_none();
+        match delay {
+            None if is_optional => {}
+            None => done.affected.entry(number).or_default().lose(now, bytes),
+            Some(delay) => {
+                if let Some(delivery) = done.affected.get_mut(&number) {
+                    delivery.deliver(now, bytes, delay);
+                }
+            }
         }
     }
 
     /// A message of a call was lost with its connection, or a request sent on it gets no response.
     pub fn lose(&self, number: u32) {
-        self.lock().harmed.entry(number).or_default();
+        self.lock().disconnected.insert(number);
     }
 
     /// Records that a node sent a message of a call into a connection that the peer had lost.
@@ -122,19 +164,50 @@ impl Effects {
         self.lock().broken.contains(&line)
     }
 
-    /// Whether the network has harmed a call.
+    /// Whether the network has harmed a call. A duplicate, a short delay or a loss that was soon repaired is no harm.
     pub fn is_harmed(&self, number: u32) -> bool {
-        self.lock().harmed.contains_key(&number)
+        self.harm_to(number).is_some()
     }
 
-    /// Whether a host name has failed to resolve, or resolved to a wrong address, so far.
-    pub fn has_misled(&self) -> bool {
-        self.lock().counts.keys().any(|kind| kind.needs_names())
+    /// The exception for the harm that the network has done to a call so far, if any.
+    pub fn harm_to(&self, number: u32) -> Option<Exception> {
+        let done = self.lock();
+        if done.corrupted.contains(&number) {
+            return Some(Exception::CorruptedMessage);
+        }
+        if done.disconnected.contains(&number) {
+            return Some(Exception::ConnectionLost);
+        }
+        done.affected.get(&number)?.is_harmed().then_some(Exception::HarmedMessage)
+    }
+
+    /// Whether a fault of the network has affected any message of a call, with or without harm.
+    pub fn is_affected(&self, number: u32) -> bool {
+        let done = self.lock();
+        done.affected.contains_key(&number) || done.disconnected.contains(&number)
+    }
+
+    /// The time that the messages of a call have lost in the network. Checks add it to their deadlines.
+    pub fn delay(&self, number: u32) -> Duration {
+        self.lock().affected.get(&number).map_or(Duration::ZERO, Delivery::total_delay)
+    }
+
+    /// Records that a call got no address for a target, or a wrong one. It counts only after a DNS fault.
+    pub fn misresolve(&self, number: u32) {
+        let mut done = self.lock();
+        if done.counts.keys().any(|kind| kind.needs_names()) {
+            done.misresolved.insert(number);
+        }
+    }
+
+    /// Whether a DNS fault gave a call no address for a target, or a wrong one.
+    pub fn is_misresolved(&self, number: u32) -> bool {
+        self.lock().misresolved.contains(&number)
     }
 
     /// Whether the network has changed bytes of a call.
     pub fn is_forged(&self, number: u32) -> bool {
-        self.lock().harmed.get(&number).is_some_and(|forged| *forged)
+        self.lock().corrupted.contains(&number)
     }
 
     /// A limit has refused a call.

@@ -1,5 +1,6 @@
 //! The kinds of fault, and each fault's time, target and size. All of it is drawn from the seed.
 
+mod delivery;
 mod distance;
 mod effects;
 mod inject;

@@ -10,7 +10,7 @@ use call::Phase;
 use cluster::State;
 use machine::Instant;
 
-use super::{Invariant, Sent, record_of};
+use super::{Exception, Invariant, Sent, record_of};
 use crate::fault::{Effects, Fault, Kind};
 use crate::plan::{CALM, is_callee, is_caller};
 use crate::sip_text::{SipText, Start, header};
@@ -33,8 +33,8 @@ pub struct Acknowledged {
 
 /// Whether a replica has the call as answered by this dialog, and has the ACK's SDP if it needs any: the caller's
 /// answer to an offer in the 2xx (RFC 3261 §13.2.2.4).
-fn stands(state: &State, number: u32, call_id: &str) -> bool {
-    record_of(state, number).is_some_and(|record| match &record.phase {
+fn stands(state: &State, call_id: &str) -> bool {
+    state.calls().any(|record| match &record.phase {
         Phase::Answered { confirm, .. } => {
             let awaits_answer = confirm.delayed_offer && confirm.ingress.remote_sdp.is_empty();
             !awaits_answer && *confirm.egress.dialog.call_id == *call_id
@@ -49,7 +49,7 @@ fn lives(state: &State, number: u32) -> bool {
 }
 
 impl Acknowledged {
-    /// Skips calls whose bytes the network corrupted, and adopted calls.
+    /// Creates the check for a run with these faults.
     pub fn new(faults: &[Fault], effects: Arc<Effects>) -> Acknowledged {
         let befalls_peers = |kind: Kind| kind.is_way() || matches!(kind, Kind::Loss | Kind::Duplication);
         let troubles = faults.iter().filter(|fault| !befalls_peers(fault.kind)).copied().collect();
@@ -62,6 +62,18 @@ impl Acknowledged {
         self.troubles.iter().any(|fault| fault.from <= until && from <= fault.until + SETTLES)
     }
 
+    /// The exception for a final response that gets no ACK, if any.
+    fn exception(&self, number: u32, sent: &Sent<'_>) -> Option<Exception> {
+        if self.effects.is_forged(number) {
+            return Some(Exception::CorruptedMessage);
+        }
+        // Adoptions are tracked only for the calls of the plan's callers.
+        let was_away = |node| sent.is_of_transfer() && self.effects.took_none(node, Instant::ZERO, sent.at);
+        let is_lost = self.effects.adoption(number).is_some()
+            || crate::plan::node_at(sent.to.ip()).is_some_and(was_away);
+        is_lost.then_some(Exception::FixedHomeLost)
+    }
+
     fn is_acknowledged(&mut self, message: &SipText<'_>) {
         self.waits.remove(message.call_id);
     }
@@ -71,17 +83,17 @@ impl Acknowledged {
     fn progresses(&mut self, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
         header(sent.bytes, "RSeq")?;
         let since = *self.early.entry(message.call_id.to_owned()).or_insert(sent.at);
-        let loses = self.effects.counts().contains_key(&Kind::Loss);
-        let patience = if loses { EARLY_LOST } else { EARLY_PATIENCE };
-        let number = message.number.filter(|_| sent.at.since(since) > patience)?;
-        let exempt = self.effects.is_harmed(number)
-            || self.effects.adoption(number).is_some()
-            || self.is_troubled(since, sent.at);
+        let number = message.number?;
+        if sent.at.since(since) <= EARLY_PATIENCE + self.effects.delay(number) {
+            return None;
+        }
+        let troubled = self.is_troubled(since, sent.at).then_some(Exception::DelayedByFault);
+        let exception = self.effects.harm_or_adoption(number).or(troubled);
         let rings = |node: &node::NodeHandle| {
             let phase = |state: &State| record_of(state, number).map(|record| record.phase.clone());
             node.is_ready() && matches!(node.cluster().read(phase), Some(Phase::Ringing { .. }))
         };
-        (!exempt && sent.nodes.iter().all(rings))
+        (sent.nodes.iter().all(rings) && !self.effects.excuses(number, exception))
             .then(|| format!("call #{number}: {} has no PRACK for its 18x", sent.from))
     }
 
@@ -101,7 +113,7 @@ impl Acknowledged {
             self.settled.get_mut(message.call_id).filter(|(settled, _)| settled.as_str() == rseq)?;
         *copies += 1;
         let number = message.number.filter(|_| *copies > 1)?;
-        let exempt = self.effects.is_harmed(number) || self.effects.adoption(number).is_some();
+        let exempt = self.effects.excuses(number, self.effects.harm_or_adoption(number));
         (!exempt).then(|| format!("call #{number}: {} hears an 18x again that it has acknowledged", sent.to))
     }
 
@@ -123,7 +135,7 @@ impl Invariant for Acknowledged {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message.filter(|_| sent.line.is_none())?;
         match (message.start, message.cseq) {
-            (Start::Request("ACK"), _) if is_callee(sent.to.ip()) => {
+            (Start::Request("ACK"), _) if sent.life.node() != 0 => {
                 self.is_acknowledged(&message);
                 None
             }
@@ -146,17 +158,20 @@ impl Invariant for Acknowledged {
             (Start::Response(101..200), (_, "INVITE")) if is_callee(sent.from.ip()) => {
                 self.progresses(sent, &message)
             }
-            (Start::Response(status @ 200..), (_, "INVITE")) if is_callee(sent.from.ip()) => {
+            (Start::Response(status @ 200..), (_, "INVITE"))
+                if sent.life.node() == 0 && !is_caller(sent.from.ip()) =>
+            {
                 let waited = self.repeats(sent.at, &message)?;
                 let number = message.number?;
-                let exempt = self.effects.is_forged(number) || self.effects.adoption(number).is_some();
+
                 let stands = |node: &node::NodeHandle| {
                     node.cluster().read(|state| match status {
-                        ..300 => stands(state, number, message.call_id),
+                        ..300 => stands(state, message.call_id),
                         _ => lives(state, number),
                     })
                 };
-                (!exempt && sent.nodes.iter().all(|node| node.is_ready() && stands(node))).then(|| {
+                let is_owed = sent.nodes.iter().all(|node| node.is_ready() && stands(node));
+                (is_owed && !self.effects.excuses(number, self.exception(number, sent))).then(|| {
                     let ms = waited.as_millis();
                     format!("call #{number}: {} has repeated its answer for {ms} ms", sent.from)
                 })
@@ -172,8 +187,6 @@ const SETTLES: Duration = Duration::from_secs(5);
 const PATIENCE: Duration = Duration::from_millis(3_500);
 /// A little less than until the third copy of an 18x, which comes after 3 times T1 (RFC 3262 §3).
 const EARLY_PATIENCE: Duration = Duration::from_millis(1_400);
-/// The same of the fifth, after 15 times T1, where messages are lost.
-const EARLY_LOST: Duration = Duration::from_secs(7);
 
 #[cfg(test)]
 mod tests {

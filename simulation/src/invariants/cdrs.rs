@@ -1,19 +1,23 @@
 //! I-28: exactly one CDR per admitted call, the same on all nodes, none before its call ends.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use call::CallId;
 use cluster::LiveCall;
 use cluster::shard::ShardId;
 
-use super::{Invariant, View, in_shards, unseen_cdrs};
+use super::{Exception, Invariant, View, in_shards, unseen_cdrs};
+use crate::fault::Effects;
+use crate::sip_text::number_in;
 
 /// I-28.
 #[derive(Debug, Default)]
 pub struct OneCdrPerCall {
+    effects: Arc<Effects>,
     admitted: BTreeSet<CallId>,
     /// Calls that a shard admitted. A shard that loses most of its disks may never report its last calls.
-    of_shards: BTreeMap<CallId, ShardId>,
+    of_shards: BTreeMap<CallId, (ShardId, Option<u32>)>,
     lost: BTreeSet<ShardId>,
 
     by_number: BTreeMap<u64, CallId>,
@@ -21,6 +25,11 @@ pub struct OneCdrPerCall {
 }
 
 impl OneCdrPerCall {
+    /// Creates the check.
+    pub fn new(effects: Arc<Effects>) -> OneCdrPerCall {
+        OneCdrPerCall { effects, ..OneCdrPerCall::default() }
+    }
+
     fn made(&mut self, number: u64, call: CallId) -> Option<String> {
         let known = *self.by_number.entry(number).or_insert(call);
         if known != call {
@@ -40,8 +49,9 @@ impl Invariant for OneCdrPerCall {
         view.moved.iter().find_map(|node| {
             let own = in_shards(node);
             node.cluster().shards().read(|shard, _, copy| {
-                self.of_shards
-                    .extend(own.iter().filter(|it| copy.call(it.id).is_some()).map(|it| (it.id, shard)));
+                for record in own.iter().filter(|record| copy.call(record.id).is_some()) {
+                    self.of_shards.insert(record.id, (shard, number_in(record.admit.facts.to.as_bytes())));
+                }
             });
             node.cluster().read(|state| {
                 self.admitted.extend(state.live().iter().map(LiveCall::id));
@@ -61,8 +71,15 @@ impl Invariant for OneCdrPerCall {
         if let Some(found) = self.look(view) {
             return Some(found);
         }
-        self.admitted
-            .extend(self.of_shards.iter().filter(|(_, of)| !self.lost.contains(of)).map(|(call, _)| call));
+        for (call, (shard, number)) in &self.of_shards {
+            if !self.lost.contains(shard) {
+                self.admitted.insert(*call);
+            } else if !self.admitted.contains(call)
+                && let Some(number) = number
+            {
+                self.effects.except(*number, Exception::ShardLost);
+            }
+        }
         view.moved.iter().find_map(|node| {
             for (number, cdr) in unseen_cdrs(node, |number| self.by_number.contains_key(&number)) {
                 let call = cdr["id"].as_str().and_then(|id| CallId::from_hex(id.as_bytes()));

@@ -49,6 +49,10 @@ impl Invariant for NoLeak {
         "I-35 credentials go to their own gateway and realm only"
     }
 
+    fn covers_transfers(&self) -> bool {
+        false
+    }
+
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         if sent.life.node() == 0 {
             return None;

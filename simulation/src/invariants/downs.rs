@@ -22,9 +22,8 @@ pub struct LiveFirst {
 
 /// A gateway's target, under the name by which the state knows it.
 fn place(target: &Target) -> Option<SipTarget> {
-    let is_gateways = matches!(target.party, Party::Gateway { .. })
-        && target.redirected.is_none()
-        && target.forwarded.is_none();
+    // The Contacts of a 3xx are tried in the order that their server gave (I-25).
+    let is_gateways = matches!(target.party, Party::Gateway { .. }) && target.redirected.is_none();
     is_gateways.then(|| SipTarget::at(target.host.clone(), target.port, target.transport))
 }
 

@@ -12,7 +12,7 @@ use machine::Instant;
 use machine::museum::planted;
 use node::NodeHandle;
 
-use super::{Invariant, Sent, View, in_shards, number_of, record_of, records};
+use super::{Exception, Invariant, Sent, View, in_shards, number_of, record_of, records};
 use crate::fault::Effects;
 use crate::plan::{is_callee, is_caller, node_at};
 use crate::sip_text::{SipText, Start};
@@ -142,7 +142,7 @@ impl NothingEarly {
     }
 
     /// The commitment that a message implies, if any.
-    fn promise(&mut self, message: &SipText<'_>, to_callee: bool, late: bool) -> Option<Promise> {
+    fn promise(&mut self, message: &SipText<'_>, to_callee: bool) -> Option<Promise> {
         match (message.start, message.cseq.1) {
             (Start::Request("INVITE"), _) if to_callee => {
                 let known = self.invites.entry(message.call_id.to_owned()).or_default();
@@ -161,7 +161,7 @@ impl NothingEarly {
                 let next = message.number.and_then(|number| self.newest.get(&number));
                 let next = if planted("abandoned-callee-unexcused") { None } else { next };
                 let given_up = next.is_some_and(|call_id| call_id != message.call_id);
-                (!refusal && !late && !given_up).then_some(Promise::Ack)
+                (!refusal && !given_up).then_some(Promise::Ack)
             }
             (Start::Response(..200), "INVITE") if !to_callee => Some(Promise::Trying),
             (Start::Response(200..300), "INVITE") if !to_callee => Some(Promise::Answer),
@@ -181,15 +181,34 @@ impl NothingEarly {
     }
 
     /// Whether a message is allowed regardless of the replica's state.
-    fn is_excused(&self, promise: Promise, number: u32, at: Instant) -> bool {
-        let since = self.admitted.get(&number).map(|since| at.since(*since));
+    fn needs_no_commit(&self, promise: Promise, number: u32) -> bool {
         match promise {
             // It was admitted, and may be over: a copy of its INVITE came late.
-            Promise::Trying => since.is_some(),
-            // A caller that waited this long for a commit is refused (`call::overdue`).
-            Promise::Refusal => since.is_some_and(|since| since >= OVERDUE),
+            Promise::Trying => self.admitted.contains_key(&number),
             Promise::Cancel => self.decided.contains(&number),
             _ => false,
+        }
+    }
+
+    /// The exception for a message that no replica supports, if any.
+    fn exception(&self, promise: Promise, number: u32, sent: &Sent<'_>) -> Option<Exception> {
+        // Without a majority, a node carries emergency calls on its own address without a commit.
+        if self.variety.is_emergency(number) && (self.keeps_floating || node_at(sent.from.ip()).is_some()) {
+            return Some(Exception::EmergencyWithoutMajority);
+        }
+        let record = sent.node(sent.life.node())?.cluster().read(|state| record_of(state, number).cloned());
+        if record.is_some_and(|record| sent.is_for_starting_node(&record)) {
+            return Some(Exception::NodeStarting);
+        }
+        match promise {
+            // A caller that waited this long for a commit is refused.
+            Promise::Refusal => {
+                (sent.at.since(*self.admitted.get(&number)?) >= OVERDUE).then_some(Exception::Unavailable)
+            }
+            // The late answer of an abandoned callee is ended at once, perhaps before the next attempt is sent.
+            Promise::Ack if self.effects.is_misresolved(number) => Some(Exception::Unresolved),
+            Promise::Ack => self.effects.harm_or_adoption(number),
+            _ => None,
         }
     }
 }
@@ -209,16 +228,16 @@ impl Invariant for NothingEarly {
         if node == 0 && message.start == Start::Request("INVITE") && message.to_tag.is_empty() {
             self.asked.extend(message.number.map(|number| (number, message.cseq.0)));
         }
+        if node != 0 && sent.node(node).is_none() {
+            // I-2 and I-7 can't read its state either.
+            self.effects.except(message.number?, Exception::NodeStarting);
+        }
         if node == 0 || !(to_caller || to_callee) {
             return None;
         }
         let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
-        // A late answer from the callee of a lost home is also ended at once while the call continues elsewhere;
-        // likewise after a name resolved to a wrong address.
-        let effects = &self.effects;
-        let late = effects.is_harmed(number) || effects.adoption(number).is_some() || effects.has_misled();
-        let promise = self.promise(&message, to_callee, late)?;
-        let sender = sent.nodes.iter().find(|handle| handle.cluster().node().0 == node)?;
+        let promise = self.promise(&message, to_callee)?;
+        let sender = sent.node(node)?;
         let known = known(sender, sent.nodes, number);
         // A message relayed for the node that adopted the call is checked against that node's replica.
         let applied = sender.cluster().applied();
@@ -226,10 +245,9 @@ impl Invariant for NothingEarly {
             let cluster = handle.cluster();
             cluster.applied() >= applied && promise.stands(self::known(handle, sent.nodes, number))
         };
-        // Without a majority, a node carries emergency calls on its own address without a commit.
-        let helps =
-            self.variety.is_emergency(number) && (self.keeps_floating || node_at(sent.from.ip()).is_some());
-        let wrong = !sent.nodes.iter().any(stands) && !helps && !self.is_excused(promise, number, sent.at);
+        let wrong = !sent.nodes.iter().any(stands)
+            && !self.needs_no_commit(promise, number)
+            && !self.effects.excuses(number, self.exception(promise, number, sent));
         wrong.then(|| format!("node {node} sends {} of call #{number}: {known:?}", promise.words()))
     }
 
@@ -254,7 +272,7 @@ mod tests {
         let mut says = |start, method, call_id, branch, to_tag| {
             let message =
                 SipText { start, call_id, cseq: (1, method), from_tag: "f", to_tag, branch, number: Some(1) };
-            early.promise(&message, true, false)
+            early.promise(&message, true)
         };
         assert_eq!(says(Start::Request("INVITE"), "INVITE", "a", "a1", ""), Some(Promise::Invite(1)));
         assert_eq!(says(Start::Request("ACK"), "ACK", "a", "a2", "t"), Some(Promise::Ack));

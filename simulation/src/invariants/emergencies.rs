@@ -30,6 +30,10 @@ impl Invariant for EmergencyCallsPass {
         "I-27 no limit and no rule refuses an emergency call"
     }
 
+    fn covers_transfers(&self) -> bool {
+        false
+    }
+
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message =
             sent.message.filter(|message| message.is_final_to_invite().is_some_and(|it| it >= 300))?;

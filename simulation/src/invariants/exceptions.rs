@@ -1,19 +1,39 @@
-//! The reasons for which a call may end differently from what its ends planned.
+//! The reasons for which a check is skipped or relaxed for a call.
 
-/// An exception to the invariants on call outcomes. Each is counted, and listed in `docs/internals/invariants.md`.
+/// An exception to an invariant. Each is counted by `Effects::except`, and listed in `docs/internals/invariants.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exception {
-    /// The network lost, delayed or changed a message of the call. The call only has to end.
+    /// A datagram of the call never arrived, or over 2 s after its first copy was sent.
     HarmedMessage,
-    /// A DNS fault overlapped the call, and a successor may resolve its target differently. The call only has to end.
+    /// A message or an open transaction of the call was lost with its connection.
+    ConnectionLost,
+    /// The network changed bytes of the call.
+    CorruptedMessage,
+    /// A successor resolved the target of an INVITE that was already sent to another address, or to none.
     DnsFault,
+    /// A node sent for the call before its start had returned, so its state could not be read.
+    NodeStarting,
+    /// A node sent for the call from an address that it kept without a lease. I-63 applies instead.
+    KeptAddress,
+    /// More than one callee had audio.
+    SeveralAnswers,
+    /// A party forbids the re-INVITE that would have moved the call off a lost or stopping node.
+    ReinviteForbidden,
+    /// The call was redirected in a world where a trunk's rules decide about each Contact.
+    RedirectReauthorized,
+    /// The call's shard lost most of its disks before it reported the call.
+    ShardLost,
+    /// The call was refused, or passed over a target, after a DNS fault gave it no address or a wrong one.
+    Unresolved,
     /// The call rang, or a transaction was open, at a node's own address when that node was lost.
     FixedHomeLost,
-    /// The call was refused while a lease, a majority, a disk or DNS was missing.
+    /// The call was refused while a lease, a majority or a disk was missing.
     Unavailable,
     /// A node was lost after it committed a refusal, and before it sent or acknowledged it.
     RefusalLost,
-    /// A callee got its BYE before its ACK, after a CANCEL or a lost lease.
+    /// A retransmitted INVITE got another response after a refusal that was lost or never committed.
+    RefusalNotRepeated,
+    /// A callee got its BYE before its ACK, after a CANCEL, a lost lease or a delay in the network.
     ByeBeforeAck,
     /// A callee answered an abandoned attempt whose node was lost. It got no ACK, or one without credentials.
     LateAnswer,
@@ -21,46 +41,78 @@ pub enum Exception {
     ConnectionRefused,
     /// A BYE or re-INVITE got 481, because the call had just ended at its other end or in a takeover.
     RequestAfterEnd,
-    /// A party forbids the re-INVITE that would have moved the call off a stopping node.
-    ReinviteForbidden,
     /// A menu ended a call that no callee took.
     MenuEnded,
-    /// A node admitted an emergency call without a majority, and died before it sent PRACK.
+    /// A node carried an emergency call without a commit, so that no other node knew its state.
     EmergencyWithoutMajority,
+    /// A PRACK or a BYE was late or missing during a fault of a node or of its links.
+    DelayedByFault,
+    /// Audio stopped for longer than a takeover, under faults other than the death of one node.
+    AudioGap,
+    /// A 3xx was followed after an 18x whose node was lost before it committed that.
+    RingingLost,
+    /// A limit refused the call, and was full only between two checks or by the quota of a silent shard.
+    LimitUnobserved,
 }
 
 impl Exception {
     /// Every exception.
-    pub const ALL: [Exception; 12] = [
+    pub const ALL: [Exception; 25] = [
         Exception::HarmedMessage,
+        Exception::ConnectionLost,
+        Exception::CorruptedMessage,
         Exception::DnsFault,
+        Exception::NodeStarting,
+        Exception::KeptAddress,
+        Exception::SeveralAnswers,
+        Exception::ReinviteForbidden,
+        Exception::RedirectReauthorized,
+        Exception::ShardLost,
+        Exception::Unresolved,
         Exception::FixedHomeLost,
         Exception::Unavailable,
         Exception::RefusalLost,
+        Exception::RefusalNotRepeated,
         Exception::ByeBeforeAck,
         Exception::LateAnswer,
         Exception::ConnectionRefused,
         Exception::RequestAfterEnd,
-        Exception::ReinviteForbidden,
         Exception::MenuEnded,
         Exception::EmergencyWithoutMajority,
+        Exception::DelayedByFault,
+        Exception::AudioGap,
+        Exception::RingingLost,
+        Exception::LimitUnobserved,
     ];
 
     /// The name in reports and in the manual.
     pub const fn name(self) -> &'static str {
         match self {
             Exception::HarmedMessage => "harmed-message",
+            Exception::ConnectionLost => "connection-lost",
+            Exception::CorruptedMessage => "corrupted-message",
             Exception::DnsFault => "dns-fault",
+            Exception::NodeStarting => "node-starting",
+            Exception::KeptAddress => "kept-address",
+            Exception::SeveralAnswers => "several-answers",
+            Exception::ReinviteForbidden => "reinvite-forbidden",
+            Exception::RedirectReauthorized => "redirect-reauthorized",
+            Exception::ShardLost => "shard-lost",
+            Exception::Unresolved => "unresolved",
             Exception::FixedHomeLost => "fixed-home-lost",
             Exception::Unavailable => "unavailable",
             Exception::RefusalLost => "refusal-lost",
+            Exception::RefusalNotRepeated => "refusal-not-repeated",
             Exception::ByeBeforeAck => "bye-before-ack",
             Exception::LateAnswer => "late-answer",
             Exception::ConnectionRefused => "connection-refused",
             Exception::RequestAfterEnd => "request-after-end",
-            Exception::ReinviteForbidden => "reinvite-forbidden",
             Exception::MenuEnded => "menu-ended",
             Exception::EmergencyWithoutMajority => "emergency-without-majority",
+            Exception::DelayedByFault => "delayed-by-fault",
+            Exception::AudioGap => "audio-gap",
+            Exception::RingingLost => "ringing-lost",
+            Exception::LimitUnobserved => "limit-unobserved",
         }
     }
 }
@@ -71,9 +123,9 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_exception() {
-        let page = include_str!("../../../docs/internals/invariants.md");
+        let manual = include_str!("../../../docs/internals/invariants.md");
         for name in Exception::ALL.map(Exception::name) {
-            assert!(page.contains(&format!("| `{name}` |")), "{name}");
+            assert!(manual.contains(&format!("| `{name}` |")), "{name}");
         }
     }
 }

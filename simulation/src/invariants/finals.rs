@@ -8,7 +8,7 @@ use std::sync::Arc;
 use call::Phase;
 
 use super::redirects::whom_and_where;
-use super::{Invariant, Sent, number_of, records};
+use super::{Exception, Invariant, Sent, number_of, records};
 use crate::fault::Effects;
 use crate::plan::{is_callee, is_caller, node_at};
 use crate::sip_text::{SipText, Start};
@@ -50,9 +50,11 @@ impl OneFinal {
         // A retransmission that was long delayed, or whose refusal was lost, may count as a new request; but an
         // answered call stays answered. An isolated node refuses on its own address a call that may be admitted later,
         // and then ends.
-        let differs = differs && !(refusable && *first >= 300);
         // A stateless 503 is forgotten with its process: another may admit a late retransmission.
-        let differs = differs && !(*first == 503 && is_stateless(tag));
+        if differs && (refusable && *first >= 300 || *first == 503 && is_stateless(tag)) {
+            self.effects.except(message.number?, Exception::RefusalNotRepeated);
+            return None;
+        }
         differs.then(|| format!("answered {first} with tag {tag}, then {status} with tag {}", message.to_tag))
     }
 
@@ -103,10 +105,11 @@ impl Invariant for OneFinal {
             return None;
         }
         if self.is_taken_up_again(number, sent, &message) {
+            self.effects.except(number, Exception::EmergencyWithoutMajority);
             return None;
         }
         let found = match (message.is_final_to_invite(), message.start) {
-            (Some(status), _) if is_caller(sent.to.ip()) => {
+            (Some(status), _) if is_caller(sent.to.ip()) || sent.is_of_transfer() => {
                 let alone = node_at(sent.from.ip()).is_some() && status >= 300;
                 self.answered(&message, status, alone || self.effects.is_harmed(number))
             }

@@ -1,6 +1,7 @@
 //! I-20, I-38: no node reveals to one side of a call the other side's addresses or network-internal headers.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::{Invariant, Sent};
@@ -52,7 +53,13 @@ impl Invariant for Hidden {
         if node_at(to).is_some() {
             return None;
         }
-        let far = if is_caller(to) { "10.0.2." } else { "10.0.1." };
+        let far = match to {
+            _ if is_caller(to) => "10.0.2.",
+            // The PBXs and the carriers of transfers.
+            IpAddr::V4(ip) if ip.octets()[2] == 7 => "10.0.8.",
+            IpAddr::V4(ip) if ip.octets()[2] == 8 => "10.0.7.",
+            _ => "10.0.1.",
+        };
         let is_shared = is_callee(to) && self.callers.get(&number).is_some_and(|id| id == message.call_id);
         let found =
             if is_shared { Some("has the caller's Call-ID".to_owned()) } else { shows(sent.bytes, far) };

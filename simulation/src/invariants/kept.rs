@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use machine::Instant;
 
-use super::{Invariant, Sent, View, live_number};
+use super::{Exception, Invariant, Sent, View, live_number};
 use crate::fault::Effects;
 use crate::guards::{Guards, Holding};
 use crate::plan::Plan;
@@ -18,13 +18,12 @@ use crate::world::World;
 
 /// The check, if the plan keeps addresses.
 pub fn checks(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
-    Some(Box::new(KeptSafely::new(plan, world.guards.clone(), world.effects.clone())?))
+    Some(Box::new(KeptSafely::new(plan, world.guards.clone())?))
 }
 
 /// I-63.
 struct KeptSafely {
     guards: Arc<Guards>,
-    effects: Arc<Effects>,
     limit: Duration,
     variety: Variety,
     /// When a peer last sent a message of each call.
@@ -38,12 +37,12 @@ struct KeptSafely {
 }
 
 impl KeptSafely {
-    fn new(plan: &Plan, guards: Arc<Guards>, effects: Arc<Effects>) -> Option<KeptSafely> {
+    fn new(plan: &Plan, guards: Arc<Guards>) -> Option<KeptSafely> {
         use crate::fault::Kind::{Crash, CrashOfTwo, Isolation};
         let is_prompt = plan.faults.iter().all(|it| matches!(it.kind, Crash | CrashOfTwo | Isolation));
         let (limit, variety) = (plan.keeps_floating()?, plan.variety);
         let (peers_sent, hung_up, answered) = Default::default();
-        Some(KeptSafely { guards, effects, limit, variety, peers_sent, hung_up, answered, is_prompt })
+        Some(KeptSafely { guards, limit, variety, peers_sent, hung_up, answered, is_prompt })
     }
 
     /// Checks that calls end in the state soon after the node that answered their BYE has rejoined.
@@ -87,6 +86,10 @@ impl Invariant for KeptSafely {
         "I-63 a kept address only answers, and yields to an announcement"
     }
 
+    fn covers_transfers(&self) -> bool {
+        false
+    }
+
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let (message, node) = (sent.message?, sent.life.node());
         if node == 0 {
@@ -106,8 +109,8 @@ impl Invariant for KeptSafely {
             self.answered.entry(number).or_insert((incarnation, None));
         }
         let is_reaction = self.peers_sent.get(&number).is_some_and(|at| sent.at.since(*at) <= REACTION);
-        // A fault may have delayed the peer's message, or the node's handling of it.
-        let is_excused = self.hung_up.contains(&number) || self.effects.is_harmed(number) || !self.is_prompt;
+        // A fault may have delayed the peer's message, or the node's handling of it. `ExceptKept` counts the call.
+        let is_excused = self.hung_up.contains(&number) || !self.is_prompt;
         (!is_reaction && !is_excused).then(|| {
             format!("node {node} sends {:?} of call #{number} from {} unasked", message.start, sent.from)
         })
@@ -136,6 +139,7 @@ pub fn is_ok_to_bye(sent: &Sent<'_>) -> bool {
 /// An invariant that does not see some of the datagrams from kept addresses, because I-63 covers them.
 pub struct ExceptKept {
     guards: Option<Arc<Guards>>,
+    effects: Arc<Effects>,
     is_excepted: fn(&Sent<'_>) -> bool,
     inner: Box<dyn Invariant>,
 }
@@ -144,12 +148,13 @@ impl ExceptKept {
     /// Wraps an invariant. It sees everything if the plan keeps no addresses.
     pub fn new(
         plan: &Plan,
-        guards: &Arc<Guards>,
+        world: &World,
         is_excepted: fn(&Sent<'_>) -> bool,
         inner: impl Invariant + 'static,
     ) -> ExceptKept {
         ExceptKept {
-            guards: plan.keeps_floating().map(|_| guards.clone()),
+            guards: plan.keeps_floating().map(|_| world.guards.clone()),
+            effects: world.effects.clone(),
             is_excepted,
             inner: Box::new(inner),
         }
@@ -167,7 +172,11 @@ impl Invariant for ExceptKept {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let is_kept = |guards: &Arc<Guards>| (self.is_excepted)(sent) && keeper(guards, sent).is_some();
-        if self.guards.as_ref().is_some_and(is_kept) { None } else { self.inner.sent(sent) }
+        if !self.guards.as_ref().is_some_and(is_kept) {
+            return self.inner.sent(sent);
+        }
+        self.effects.except(sent.message?.number?, Exception::KeptAddress);
+        None
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use machine::Instant;
 
-use super::Oracle;
-use crate::fault::Effects;
+use super::{Exception, Oracle};
+use crate::fault::{Effects, Kind};
 use crate::peers::{End, Stories, Story};
 use crate::plan::Plan;
 
@@ -14,21 +14,43 @@ const LEFT: &str = "I-44 a call that one end has left ends at the other";
 /// Judges all calls by the account of their ends, when all should be over.
 pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) {
     for (number, story) in &stories.calls {
-        if effects.is_harmed(*number) || effects.adoption(*number).is_some() {
+        let Some((end, from, until)) = stays(story, at) else { continue };
+        if until.since(from) <= TOLD + effects.delay(*number) {
             continue;
         }
-        let Some((end, from, until)) = stays(story, at) else { continue };
-        if is_on_its_own_word(*number, story, effects, plan) {
+        let is_unrecorded = is_on_its_own_word(*number, story, effects, plan);
+        let exception = effects
+            .harm_or_adoption(*number)
+            .or(is_unrecorded.then_some(Exception::EmergencyWithoutMajority));
+        if effects.excuses(*number, exception) {
             continue;
         }
         // A fault or an unavailable node delays the BYE; its retransmission follows within T2.
-        let amid = |fault: &crate::fault::Fault| fault.from <= until && from < fault.until + AFTER;
+        let amid = |fault: &crate::fault::Fault| {
+            !is_tracked_by_call(fault.kind) && fault.from <= until && from < fault.until + AFTER
+        };
         if effects.any_took_none(from, until) || plan.faults.iter().any(amid) {
+            effects.except(*number, Exception::DelayedByFault);
             continue;
         }
         let ms = until.since(from).as_millis();
         oracle.found(at, LEFT, format!("call #{number}: {} stays up for {ms} ms", end.peer));
     }
+}
+
+/// Whether the effects of a fault are known for each call, so that its mere presence excuses nothing.
+fn is_tracked_by_call(kind: Kind) -> bool {
+    kind.needs_names()
+        || matches!(
+            kind,
+            Kind::Loss
+                | Kind::Duplication
+                | Kind::Reordering
+                | Kind::Delay
+                | Kind::Corruption
+                | Kind::Mtu
+                | Kind::PeerCut
+        )
 }
 
 /// Whether a node may have carried an emergency call without a commit: it ends with the node, and gets no BYE.

@@ -60,10 +60,6 @@ impl Invariant for MuteMinority {
         "I-33 a minority is mute"
     }
 
-    fn covers_transfers(&self) -> bool {
-        true
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         self.speaks(sent.at, sent.life.node(), sent.from.ip())
     }

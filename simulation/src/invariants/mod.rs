@@ -16,6 +16,7 @@ mod downs;
 mod drained;
 mod durable;
 mod early;
+mod early_legs;
 mod elected;
 mod emergencies;
 mod exceptions;
@@ -45,6 +46,7 @@ mod redirects;
 mod refusals;
 mod registrants;
 mod rehomed;
+mod resolutions;
 mod sequence;
 mod shards;
 mod slots;
@@ -147,6 +149,24 @@ pub struct Sent<'a> {
     pub nodes: &'a [NodeHandle],
 }
 
+impl Sent<'_> {
+    /// The handle of a node. It has none until it has started, although it may already send.
+    pub(crate) fn node(&self, id: u64) -> Option<&NodeHandle> {
+        self.nodes.iter().find(|node| node.cluster().node().0 == id)
+    }
+
+    /// Whether the home of a call belongs to a node without a handle, for which the sender relays.
+    pub(crate) fn is_for_starting_node(&self, record: &CallRecord) -> bool {
+        let holder = |node: &NodeHandle| node.cluster().read(|state| state.home(record.home)?.holder);
+        self.node(self.life.node()).and_then(holder).is_some_and(|holder| self.node(holder.0).is_none())
+    }
+
+    /// Whether it is from or for a party of a transfer.
+    pub(crate) fn is_of_transfer(&self) -> bool {
+        crate::transfers::is_party(Hop { from: self.from, to: self.to, line: self.line })
+    }
+}
+
 /// A snapshot of the world between two steps.
 #[derive(Clone, Copy)]
 pub struct View<'a> {
@@ -169,8 +189,9 @@ pub trait Invariant: Send {
     /// Its number and its sentence.
     fn clause(&self) -> &'static str;
     /// Whether it also checks the datagrams of the parties of transfers, which are not callers and callees of the plan.
+    /// Only a check that depends on the trunk and the gateways of the plan may leave them out.
     fn covers_transfers(&self) -> bool {
-        false
+        true
     }
     /// Checks a datagram as it is sent. Returns the violation, if any.
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
@@ -336,7 +357,7 @@ impl Oracle {
         let message = SipText::read(bytes);
         let Hop { from, to, line } = way;
         let sent = Sent { at, life, from, to, line, bytes, message, nodes: &nodes };
-        let is_of_transfer = crate::transfers::is_party(way);
+        let is_of_transfer = sent.is_of_transfer();
         watch.ask(at, |it| if is_of_transfer && !it.covers_transfers() { None } else { it.sent(&sent) });
         watch.nodes = nodes;
     }
@@ -376,19 +397,20 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     let minority = MuteMinority::new(homes.clone(), detect / 2, effects.clone());
     let early = NothingEarly::new(effects.clone(), plan.variety).keeping(plan.keeps_floating().is_some());
     let mut all = of_channels();
+    all.extend(of_attempts(plan, world));
     all.extend::<[Box<dyn Invariant>; _]>([
         Box::new(CountedOnce::new(plan.variety)),
         Box::new(NoFalseRefusal::new(effects.clone())),
-        Box::new(ExceptKept::new(plan, &world.guards, |_| true, OneSender::new(homes.clone()))),
+        Box::new(ExceptKept::new(plan, world, |_| true, OneSender::new(homes.clone()))),
         Box::new(OneClaimant),
         Box::new(NoLongLease::new(detect / 2)),
-        Box::new(ExceptKept::new(plan, &world.guards, |_| true, minority)),
-        Box::new(ExceptKept::new(plan, &world.guards, kept::is_ok_to_bye, early)),
+        Box::new(ExceptKept::new(plan, world, |_| true, minority)),
+        Box::new(ExceptKept::new(plan, world, kept::is_ok_to_bye, early)),
         Box::new(Sequence::new(effects.clone())),
         Box::new(OneFinal::new(effects.clone(), plan.variety)),
         Box::new(Acknowledged::new(&plan.faults, effects.clone())),
         Box::new(OneOffer::new(effects.clone())),
-        Box::new(OneCdrPerCall::default()),
+        Box::new(OneCdrPerCall::new(effects.clone())),
         Box::new(NoNegativeBill),
         Box::new(NewFlow::new(effects.clone())),
         Box::new(CdrsWritten),
@@ -442,6 +464,17 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
 /// The invariants about the channels that calls hold and wait for.
 fn of_channels() -> Vec<Box<dyn Invariant>> {
     vec![Box::new(Limits::default()), Box::new(Slots::default()), Box::new(queues::InOrder::default())]
+}
+
+/// The observer of DNS faults, and I-9 for the legs of calls with parties of their own.
+fn of_attempts(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
+    let legs = early_legs::NoLegEarly::new(world.effects.clone());
+    let mut all: Vec<Box<dyn Invariant>> =
+        vec![Box::new(ExceptKept::new(plan, world, kept::is_ok_to_bye, legs))];
+    if plan.faults.iter().any(|fault| fault.kind.needs_names()) {
+        all.push(Box::new(resolutions::Resolutions::new(world.effects.clone())));
+    }
+    all
 }
 
 /// The additional invariants of a world with accounts.

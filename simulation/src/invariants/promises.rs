@@ -1,7 +1,8 @@
 //! Invariants on call outcomes as callers and callees see them: I-8 an answered call survives; I-10 and I-11 both legs
 //! end; I-15 a CANCEL that crosses an answer is not billed; I-41 never two rings, never two answers.
 //!
-//! The network may lose the message that ends a call, so calls with harmed datagrams are only required to end.
+//! The network may lose the message that ends a call, so a call with a message that never arrived, or much too late, only
+//! has to end.
 //!
 //! A node's own address is lost with it (docs/internals/takeover.md, "Fixed homes"): a call that rang there may end
 //! with 503, and its callee's messages are lost, as is any request that was pending when the node died.
@@ -45,11 +46,11 @@ impl JudgedCalls {
 pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) {
     let called = |number: u32| plan.calls.iter().find(|call| call.number == number);
     for (number, story) in &stories.calls {
-        let (harmed, limited) = (effects.is_harmed(*number), effects.is_limited(*number));
+        let limited = effects.is_limited(*number);
         let node = called(*number).and_then(|call| node_at(call.to));
         let adoption = effects.adoption(*number);
         let is_emergency = plan.variety.is_emergency(*number);
-        let judged = Judged { harmed, limited, effects, plan, node, adoption, is_emergency };
+        let judged = Judged { number: *number, limited, effects, plan, node, adoption, is_emergency };
         let verdict = judge_call(story, &judged);
         for (clause, found) in verdict.violations {
             oracle.found(at, clause, format!("call #{number}: {found}"));
@@ -83,7 +84,7 @@ const STRAY: &str = "I-11 nobody is spoken to out of the blue";
 
 /// The context in which a call is judged.
 struct Judged<'a> {
-    harmed: bool,
+    number: u32,
     limited: bool,
     effects: &'a Effects,
     plan: &'a Plan,
@@ -98,6 +99,11 @@ impl Judged<'_> {
     /// Whether the call was still ringing when its fixed home was lost.
     fn rang_at_lost_home(&self) -> bool {
         self.adoption.is_some_and(|adoption| !adoption.answered)
+    }
+
+    /// The time that the messages of the call have lost in the network.
+    fn delay(&self) -> Duration {
+        self.effects.delay(self.number)
     }
 }
 
@@ -114,17 +120,13 @@ fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
     if let Some(end) = story.ends().find(|end| end.ended.is_none()) {
         verdict.violations.push((ENDS, format!("at {} it goes on for ever", end.peer)));
     }
-    if judged.harmed {
-        verdict.exceptions.insert(Exception::HarmedMessage);
+    verdict.exceptions.extend(judged.effects.harm_to(judged.number));
+    if !verdict.exceptions.is_empty()
+        || judged.effects.exceptions(judged.number).contains(&Exception::DnsFault)
+    {
         return verdict;
     }
-    // The address of an attempt's INVITE is not recorded. A successor that resolves the name differently sends there,
-    // or gives up, while the first callee rings unnoticed. Tolerated until the record has the address.
-    if judged.plan.faults.iter().any(|fault| fault.kind.needs_names() && overlaps(story, fault)) {
-        verdict.exceptions.insert(Exception::DnsFault);
-        return verdict;
-    }
-    if let Some((first, second)) = two_rings(story) {
+    if let Some((first, second)) = two_rings(story, JITTER + judged.delay()) {
         // The callee of a lost home rings on until its CANCEL comes.
         if judged.rang_at_lost_home() {
             verdict.exceptions.insert(Exception::FixedHomeLost);
@@ -162,7 +164,7 @@ fn is_planned(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
             is_calling_end(end, story) && (judged.limited || story.callees.iter().any(has_refused))
         }
         Outcome::Broken(violation @ Violation::UnexpectedResponse { status, method: "INVITE" }) => {
-            is_challenge(violation, judged) || was_pending(*status, end, *at, story)
+            is_challenge(violation, judged) || was_pending(*status, end, *at + judged.delay(), story)
         }
         Outcome::HungUp | Outcome::TimedOut(_) | Outcome::Broken(_) => false,
     }
@@ -174,6 +176,9 @@ fn exception_for(end: &End, story: &Story, judged: &Judged<'_>) -> Option<Except
     let is_caller = is_calling_end(end, story);
     match how {
         Outcome::Refused(_) if is_caller && judged.rang_at_lost_home() => Some(Exception::FixedHomeLost),
+        Outcome::Refused(_) if is_caller && judged.effects.is_misresolved(judged.number) => {
+            Some(Exception::Unresolved)
+        }
         Outcome::Refused(_) if is_caller => {
             // A node without a lease reaches no callee, and need not be declared dead meanwhile.
             let had_no_lease = story.callees.is_empty() && judged.effects.any_took_none(end.began, *at);
@@ -295,7 +300,7 @@ fn outcome(end: &End) -> Option<&Outcome> {
     end.ended.as_ref().map(|(_, outcome)| outcome)
 }
 
-/// Whether a refusal may be justified by a failed disk, a name that did not resolve, or a lost quorum.
+/// Whether a refusal may be justified by a failed disk or a lost quorum.
 fn is_excused(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
     let full = |fault: &Fault| {
         let disk = matches!(fault.kind, Kind::DiskFull | Kind::FsyncError | Kind::ReadError);
@@ -311,13 +316,8 @@ fn is_excused(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
         judged.plan.faults.iter().filter(stops).enumerate().any(|(others, fault)| {
             others > 0 || judged.effects.lacked_quorum(fault.from, fault.until + DRAINS)
         });
-    let unnamed =
-        |fault: &Fault| fault.kind.needs_names() && end.began < fault.until + AFTER && fault.from <= ended;
-    alone
-        || stuck
-        || judged.plan.faults.iter().any(unnamed)
-        || judged.plan.faults.iter().any(full)
-        || judged.effects.lacked_quorum(end.began, ended)
+
+    alone || stuck || judged.plan.faults.iter().any(full) || judged.effects.lacked_quorum(end.began, ended)
 }
 
 /// Whether a refusal was committed but its node was lost before sending it: a caller that cancels gets 481, and the
@@ -363,7 +363,7 @@ fn was_pending(status: u16, end: &End, at: Instant, story: &Story) -> bool {
 /// waited for an ACK (RFC 3261 §15), was lost.
 fn is_after_the_other(end: &End, at: Instant, story: &Story, judged: &Judged<'_>) -> bool {
     others_ended(end, story).any(|ended| {
-        let crossed = ended.since(at).max(at.since(ended)) < CROSSES;
+        let crossed = ended.since(at).max(at.since(ended)) < CROSSES + judged.delay();
         // It may have retransmitted its BYE to a lost home until the transaction timed out.
         let said = if ended < at { ended } else { end.began.max(ended - GIVE_UP) };
         let unheard = ended.since(at) < GIVE_UP && judged.effects.any_took_none(said, at);
@@ -375,7 +375,7 @@ fn is_after_the_other(end: &End, at: Instant, story: &Story, judged: &Judged<'_>
 /// came due while its node had no lease, and the callee's next copy of its answer was too late to ask for it.
 fn is_crossed(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
     let Some((at, Outcome::TimedOut("ACK before BYE"))) = &end.ended else { return false };
-    has_given_up(story) || judged.effects.any_took_none(end.began, *at)
+    has_given_up(story) || judged.effects.any_took_none(end.began, *at) || !judged.delay().is_zero()
 }
 
 fn has_given_up(story: &Story) -> bool {
@@ -409,7 +409,7 @@ fn is_held_back(judged: &Judged<'_>) -> bool {
 }
 
 /// Two callees that ring, or talk, at the same time.
-fn two_rings(story: &Story) -> Option<(&End, &End)> {
+fn two_rings(story: &Story, transit: Duration) -> Option<(&End, &End)> {
     // A callee rings no more once it has refused, or has sent the call elsewhere: the ACK of that may be long in coming,
     // where its node was lost.
     let ended = |end: &End| end.refused.or(end.ended.as_ref().map(|(at, _)| *at));
@@ -418,8 +418,8 @@ fn two_rings(story: &Story) -> Option<(&End, &End)> {
             story.callees.iter().skip(place + 1).map(move |second| (first, second))
         });
     pairs.find(|(first, second)| {
-        let over = ended(first).is_some_and(|at| at <= second.began + JITTER);
-        let unborn = ended(second).is_some_and(|at| at <= first.began + JITTER);
+        let over = ended(first).is_some_and(|at| at <= second.began + transit);
+        let unborn = ended(second).is_some_and(|at| at <= first.began + transit);
         !over && !unborn
     })
 }

@@ -14,7 +14,7 @@ use cluster::State;
 use machine::Instant;
 use trunk::{Party, Scope};
 
-use super::{Invariant, Sent, View, number_of};
+use super::{Exception, Invariant, Sent, View, number_of};
 use crate::accounts::is_desks;
 use crate::fault::Effects;
 use crate::plan::{self, Plan, is_callee, is_caller};
@@ -206,16 +206,24 @@ impl Redirected {
         }
     }
 
+    /// The exception that lets a call pass over the best Contact of a 3xx, if any.
+    fn exception(&self, number: u32) -> Option<Exception> {
+        if self.forwards {
+            return Some(Exception::RedirectReauthorized);
+        }
+        let unresolved = self.effects.is_misresolved(number).then_some(Exception::Unresolved);
+        self.effects.harm_or_adoption(number).or(unresolved)
+    }
+
     /// Checks a message from a node.
     fn says(&mut self, number: u32, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
         if self.to_desk.contains(&number) {
             return None;
         }
         let (to, max_hops) = (sent.to.ip(), self.max_hops);
-        let strict = !self.forwards
-            && !self.effects.is_harmed(number)
-            && self.effects.adoption(number).is_none()
-            && !self.effects.has_misled();
+        let is_redirected = self.calls.get(&number).is_some_and(|chain| chain.wanted(max_hops).is_some());
+        let is_decision = matches!(message.start, Start::Request("INVITE") | Start::Response(480));
+        let strict = is_redirected && is_decision && !self.effects.excuses(number, self.exception(number));
         let is_peers = !is_caller(to) && plan::node_at(to).is_none();
         if message.start == Start::Request("INVITE") && is_peers && message.to_tag.is_empty() {
             let (whom, uri) = whom_and_where(sent.bytes)?;
@@ -223,6 +231,9 @@ impl Redirected {
             // Ringing is committed after the 18x is sent to the caller, and may be lost with its node.
             let knows = chain.rings.is_some_and(|since| !self.effects.any_took_none(since, sent.at));
             let invite = Invite { call_id: message.call_id, uri, whom, at: sent.to, knows };
+            if !knows && uri != whom && chain.asked.iter().any(|asked| asked.late && asked.uri == whom) {
+                self.effects.except(number, Exception::RingingLost);
+            }
             return chain.asks(&invite, &self.gateways, max_hops, strict);
         }
         let chain = self.calls.get_mut(&number)?;
@@ -307,6 +318,10 @@ fn of_record(record: &CallRecord) -> Option<String> {
 impl Invariant for Redirected {
     fn clause(&self) -> &'static str {
         "I-25 a redirect is followed once, to trusted targets only"
+    }
+
+    fn covers_transfers(&self) -> bool {
+        false
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {

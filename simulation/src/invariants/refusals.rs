@@ -9,7 +9,7 @@ use machine::Instant;
 use node::NodeHandle;
 use trunk::Scope;
 
-use super::{Invariant, Sent, View};
+use super::{Exception, Invariant, Sent, View};
 use crate::fault::{Effects, Kind};
 use crate::plan::trunk_name;
 use crate::prepaid::is_spent;
@@ -22,6 +22,8 @@ pub struct NoFalseRefusal {
     /// When some copy last had a scope that was full, or a tenant that had spent its money, or may have had one between two looks: it caught up by several
     /// entries, or several calls ended.
     full: Option<Instant>,
+    /// When a copy was last seen to be full, without counting what is lent to shards.
+    seen_full: Option<Instant>,
     /// Up to where each node's copy was looked at.
     seen: BTreeMap<u64, Progress>,
     /// The time of each call's first INVITE: a retransmission gets the decision made for the first.
@@ -30,7 +32,17 @@ pub struct NoFalseRefusal {
     refused: BTreeSet<u32>,
 }
 
-fn is_full(state: &State, is_far_apart: bool) -> bool {
+fn is_seen_full(node: &NodeHandle) -> bool {
+    node.cluster().read(|state| is_full(state, |_| 0))
+}
+
+/// The quota whose use is unknown: that of a shard without a majority (I-52), or that takes over a second to report.
+fn unreported(state: &State, scope: &Scope, is_far_apart: bool) -> u32 {
+    let shards = state.shards().iter().filter(|(_, shard)| is_far_apart || !shard.has_majority(state));
+    shards.map(|(_, shard)| shard.lent(scope)).sum()
+}
+
+fn is_full(state: &State, lent: impl Fn(&Scope) -> u32) -> bool {
     let trunk = Scope::Trunk(trunk_name());
     let mut scopes: Vec<&Scope> = state.slots().map(|(scope, ..)| scope).collect();
     // Slots come scope by scope.
@@ -39,10 +51,7 @@ fn is_full(state: &State, is_far_apart: bool) -> bool {
     let mut scopes = scopes.into_iter().chain([&trunk]);
     let has_full = scopes.any(|scope| {
         let limit = state.resources().concurrent(scope);
-        // The used quota is unknown for a shard without a majority (I-52), or one that takes over a second to report.
-        let silent = state.shards().iter().filter(|(_, it)| is_far_apart || !it.has_majority(state));
-        let lent: u32 = silent.map(|(_, it)| it.lent(scope)).sum();
-        limit.is_some_and(|limit| state.usage(scope).concurrent + lent >= limit)
+        limit.is_some_and(|limit| state.usage(scope).concurrent + lent(scope) >= limit)
     });
     has_full || is_spent(state)
 }
@@ -76,6 +85,7 @@ impl NoFalseRefusal {
         NoFalseRefusal {
             effects,
             full: None,
+            seen_full: None,
             seen: BTreeMap::new(),
             asked: BTreeMap::new(),
             refused: BTreeSet::new(),
@@ -84,7 +94,9 @@ impl NoFalseRefusal {
 
     fn is_full(&self, node: &NodeHandle) -> bool {
         node.cluster().read(|state| {
-            is_full(state, !state.shards().is_empty() && self.effects.counts().contains_key(&Kind::FarApart))
+            let is_far_apart =
+                !state.shards().is_empty() && self.effects.counts().contains_key(&Kind::FarApart);
+            is_full(state, |scope| unreported(state, scope, is_far_apart))
         })
     }
 
@@ -98,6 +110,10 @@ impl NoFalseRefusal {
 impl Invariant for NoFalseRefusal {
     fn clause(&self) -> &'static str {
         "I-2 no refusal while a slot is free"
+    }
+
+    fn covers_transfers(&self) -> bool {
+        false
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
@@ -123,6 +139,12 @@ impl Invariant for NoFalseRefusal {
             Progress::of(node).hides(before)
         };
         let full_now = sent.nodes.iter().any(|node| leapt(node) || self.is_full(node));
+        let asked = self.asked.get(&number).copied().unwrap_or(sent.at);
+        let is_proven =
+            self.seen_full.is_some_and(|full| full + RECENT > asked) || sent.nodes.iter().any(is_seen_full);
+        if !is_proven {
+            self.effects.except(number, Exception::LimitUnobserved);
+        }
         let right = self.refuses(sent.at, number, full_now);
         (!right).then(|| format!("call #{number} hears {status} and nothing is full"))
     }
@@ -131,6 +153,9 @@ impl Invariant for NoFalseRefusal {
         for node in view.moved {
             let now = Progress::of(node);
             let before = self.seen.insert(node.cluster().node().0, now).unwrap_or_default();
+            if is_seen_full(node) {
+                self.seen_full = Some(view.at);
+            }
             if now.hides(before) || self.is_full(node) {
                 self.full = Some(view.at);
             }

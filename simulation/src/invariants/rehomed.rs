@@ -109,10 +109,13 @@ impl Rehomed {
             let number = number_of(record)?;
             let adoption =
                 self.effects.adoption(number).filter(|it| it.answered && at.since(it.at) > SETTLES)?;
-            if self.effects.is_harmed(number) || self.back.contains(&number) {
+            if self.back.contains(&number) {
                 return None;
             }
             let side = (0..2).find(|side| self.is_untold(number, &adoption, *side))?;
+            if self.effects.excuses(number, self.effects.harm_to(number)) {
+                return None;
+            }
             let who = ["caller", "callee"][side];
             let ms = adoption.at.as_nanos() / 1_000_000;
             Some(format!("call #{number} was adopted at {ms} ms, and its {who} was never told"))
@@ -140,6 +143,10 @@ fn owner(state: &State, home: HomeId) -> Option<NodeId> {
 impl Invariant for Rehomed {
     fn clause(&self) -> &'static str {
         "I-8 who talks in an adopted call is told where it lives"
+    }
+
+    fn covers_transfers(&self) -> bool {
+        false
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {

@@ -75,10 +75,6 @@ impl Invariant for Sequence {
         "I-12 CSeq rises and tags stay"
     }
 
-    fn covers_transfers(&self) -> bool {
-        true
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         if sent.life.node() == 0 {

@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 
 use machine::Instant;
 
-use super::Oracle;
-use super::talk::{bound, is_deaf};
+use super::talk::{is_skipped, is_too_long};
+use super::{Exception, Oracle};
 use crate::fault::Effects;
 use crate::plan::{Plan, is_caller};
 use crate::talk::{Air, RtpReception};
@@ -26,16 +26,22 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
     }
     for (number, ends) in calls {
         // A call that was redirected or tried twice may have several answered callees.
+        if ends.iter().filter(|(end, _)| !is_caller(end.ip())).count() > 1 {
+            effects.except(number, Exception::SeveralAnswers);
+            continue;
+        }
         let [(one, its), (other, theirs)] = ends[..] else { continue };
-        if is_caller(one.ip()) == is_caller(other.ip()) || effects.is_harmed(number) {
+        if effects.excuses(number, effects.harm_to(number)) {
             continue;
         }
         let spans = common(&spans(its, at), &spans(theirs, at));
         for (end, hearing) in [(one, its), (other, theirs)] {
-            if is_deaf(plan, number, end, effects) {
+            if is_skipped(plan, number, end, effects) {
                 continue;
             }
-            let silent = spans.iter().find_map(|span| silence(hearing, *span, plan));
+            let silent = spans.iter().find_map(|span| {
+                silence(hearing, *span, |gap| is_too_long(number, hearing, gap, effects, plan))
+            });
             if let Some((from, until)) = silent {
                 let (from, ms) = (from.as_nanos() / 1_000_000, until.since(from).as_millis());
                 let found = format!("call #{number}: {end} hears nothing for {ms} ms from {from} ms on");
@@ -44,8 +50,7 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
         }
         for (end, hearing, far) in [(one, its, theirs), (other, theirs, its)] {
             let mut held = unaware(&self::spans(hearing, at), &self::spans(far, at));
-            let held =
-                held.find(|span| bound(hearing, *span, plan).is_some_and(|most| span.1.since(span.0) > most));
+            let held = held.find(|span| is_too_long(number, hearing, *span, effects, plan));
             if let Some((from, until)) = held {
                 let (from, ms) = (from.as_nanos() / 1_000_000, until.since(from).as_millis());
                 let found =
@@ -69,11 +74,11 @@ fn common(its: &[Span], theirs: &[Span]) -> Vec<Span> {
 }
 
 /// The first silence within a span that is longer than any that is allowed.
-fn silence(hearing: &RtpReception, (from, until): Span, plan: &Plan) -> Option<Span> {
+fn silence(hearing: &RtpReception, (from, until): Span, is_too_long: impl Fn(Span) -> bool) -> Option<Span> {
     let heard = hearing.times.iter().copied().filter(|at| from < *at && *at < until);
     let times: Vec<Instant> = [from].into_iter().chain(heard).chain([until]).collect();
     let mut gaps = times.iter().copied().zip(times.iter().copied().skip(1));
-    gaps.find(|gap| bound(hearing, *gap, plan).is_some_and(|most| gap.1.since(gap.0) > most))
+    gaps.find(|gap| is_too_long(*gap))
 }
 
 /// The intervals in which an end expected RTP while the far end held it: between two spans of the far end.
@@ -103,11 +108,48 @@ mod tests {
         let mut plan = Plan::of(1, &Cut::default());
         plan.faults.clear();
         let mut hearing = RtpReception::every(Duration::from_secs(1));
-        assert_eq!(silence(&hearing, span(0, 2_000), &plan), None);
-        assert_eq!(silence(&hearing, span(0, 9_000), &plan), Some(span(0, 9_000)), "it never heard");
+        assert_eq!(
+            silence(&hearing, span(0, 2_000), |gap| is_too_long(
+                1,
+                &hearing,
+                gap,
+                &Effects::default(),
+                &plan
+            )),
+            None
+        );
+        assert_eq!(
+            silence(&hearing, span(0, 9_000), |gap| is_too_long(
+                1,
+                &hearing,
+                gap,
+                &Effects::default(),
+                &plan
+            )),
+            Some(span(0, 9_000)),
+            "it never heard"
+        );
         hearing.times = (1..9).map(|second| at(second * 1_000)).collect();
-        assert_eq!(silence(&hearing, span(0, 9_000), &plan), None);
-        assert_eq!(silence(&hearing, span(0, 12_000), &plan), Some(span(8_000, 12_000)));
+        assert_eq!(
+            silence(&hearing, span(0, 9_000), |gap| is_too_long(
+                1,
+                &hearing,
+                gap,
+                &Effects::default(),
+                &plan
+            )),
+            None
+        );
+        assert_eq!(
+            silence(&hearing, span(0, 12_000), |gap| is_too_long(
+                1,
+                &hearing,
+                gap,
+                &Effects::default(),
+                &plan
+            )),
+            Some(span(8_000, 12_000))
+        );
         let (its, theirs) = ([span(0, 3_000), span(6_000, 9_000)], [span(100, 9_100)]);
         assert_eq!(common(&its, &theirs), [span(100, 3_000), span(6_000, 9_000)]);
     }

@@ -42,10 +42,6 @@ impl Invariant for OneSender {
         "I-7 one speaker per home and epoch"
     }
 
-    fn covers_transfers(&self) -> bool {
-        true
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let (node, home) = (sent.life.node(), sent.from.ip());
         if !self.last.contains_key(&home) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use machine::Instant;
 use peer::Manner;
 
-use super::Oracle;
+use super::{Exception, Oracle};
 use crate::fault::{Effects, Kind, Who};
 use crate::peers::{End, PeerState};
 use crate::plan::{Plan, is_caller};
@@ -17,7 +17,7 @@ const CROSSED: &str = "I-37 media goes to the other end of the call alone";
 const BRIEF: &str = "I-8 a takeover is a short silence";
 
 /// Whether the call was adopted and the far end forbids re-INVITEs, so that its RTP is lost.
-pub(super) fn is_deaf(plan: &Plan, number: u32, peer: SocketAddr, effects: &Effects) -> bool {
+fn is_deaf(plan: &Plan, number: u32, peer: SocketAddr, effects: &Effects) -> bool {
     let far = if is_caller(peer.ip()) { plan.variety.gateways_forbid } else { plan.variety.trunk_forbids };
     far && effects.adoption(number).is_some()
 }
@@ -32,33 +32,11 @@ pub fn all_hear(
     plan: &Plan,
 ) {
     let both = peer_state.both_talk();
-    let is_forsaken = |number: u32| {
-        peer_state.stories.borrow().calls.get(&number).is_some_and(|story| {
-            // The BYE to a callee that answered too late is not on record: lost on the way, it is not repeated by a successor.
-            let has_two = story.callees.iter().filter(|it| it.answered.is_some()).count() > 1;
-            // An SDP answer only in an unreliable 183 is sent once, perhaps while no node could receive it.
-            let was_unheard = |end: &End| end.answered.is_some_and(|at| effects.lacked_quorum(end.began, at));
-            (has_two && effects.is_harmed(number))
-                || (plan.variety.manners.has(Manner::PlainAnswer) && story.callees.iter().any(was_unheard))
-                || super::left::is_on_its_own_word(number, story, effects, plan)
-        })
-    };
+
     for ((number, end), hearing) in &air.heard().ends {
-        // The re-INVITE with the new home may have gone into a connection that the peer had lost; over TCP it is not
-        // retransmitted (RFC 3261 §17.1.1.2). Or it went to a port that the NAT has closed since the peer last sent a
-        // request.
-        let is_rebound = |caller| {
-            plan.faults.iter().any(|it| it.kind == Kind::NatRebinding && it.who == Who::Peer(caller))
-        };
-        let is_hidden = effects.is_unheard(*number)
-            || plan.calls.iter().any(|it| it.number == *number && is_rebound(it.caller));
-        let untold = effects.adoption(*number).is_some() && is_hidden;
-        let exempt = effects.is_forged(*number)
-            || is_deaf(plan, *number, *end, effects)
-            || untold
-            || is_forsaken(*number);
+        let exception = || exception_for_silence(*number, *end, peer_state, effects, plan);
         let silent = hearing.silent(at);
-        if both.contains(number) && !exempt && silent > hearing.every * 2 {
+        if both.contains(number) && silent > hearing.every * 2 && !effects.excuses(*number, exception()) {
             oracle.found(
                 at,
                 HEARD,
@@ -66,6 +44,72 @@ pub fn all_hear(
             );
         }
     }
+}
+
+/// The exception for an end that receives no RTP after recovery, if any.
+fn exception_for_silence(
+    number: u32,
+    end: SocketAddr,
+    peer_state: &PeerState,
+    effects: &Effects,
+    plan: &Plan,
+) -> Option<Exception> {
+    if effects.is_forged(number) {
+        return Some(Exception::CorruptedMessage);
+    }
+    if is_deaf(plan, number, end, effects) {
+        return Some(Exception::ReinviteForbidden);
+    }
+    // The re-INVITE with the new home may have gone into a connection that the peer had lost; over TCP it is not
+    // retransmitted (RFC 3261 §17.1.1.2). Or it went to a port that the NAT has closed since the peer last sent a
+    // request.
+    let is_rebound = |caller| {
+        plan.faults.iter().any(|fault| fault.kind == Kind::NatRebinding && fault.who == Who::Peer(caller))
+    };
+    let is_unreachable = effects.is_unheard(number)
+        || plan.calls.iter().any(|call| call.number == number && is_rebound(call.caller));
+    if effects.adoption(number).is_some() && is_unreachable {
+        return Some(Exception::FixedHomeLost);
+    }
+    let stories = peer_state.stories.borrow();
+    let story = stories.calls.get(&number)?;
+    // The BYE to a callee that answered too late is not on record: lost on the way, it is not repeated by a successor.
+    if story.callees.iter().filter(|callee| callee.answered.is_some()).count() > 1
+        && effects.is_harmed(number)
+    {
+        return effects.harm_to(number);
+    }
+    // An SDP answer only in an unreliable 183 is sent once, perhaps while no node could receive it.
+    let was_missed = |end: &End| end.answered.is_some_and(|at| effects.lacked_quorum(end.began, at));
+    if plan.variety.manners.has(Manner::PlainAnswer) && story.callees.iter().any(was_missed) {
+        return Some(Exception::AudioGap);
+    }
+    super::left::is_on_its_own_word(number, story, effects, plan)
+        .then_some(Exception::EmergencyWithoutMajority)
+}
+
+/// Whether the audio that an end receives is not judged. If so, the exception is counted.
+pub(super) fn is_skipped(plan: &Plan, number: u32, end: SocketAddr, effects: &Effects) -> bool {
+    let forbidden = is_deaf(plan, number, end, effects).then_some(Exception::ReinviteForbidden);
+    effects.excuses(number, effects.harm_to(number).or(forbidden))
+}
+
+/// Whether a gap in a call's audio is too long. One that is longer than a takeover and has no bound is an exception.
+pub(super) fn is_too_long(
+    number: u32,
+    hearing: &RtpReception,
+    gap: (Instant, Instant),
+    effects: &Effects,
+    plan: &Plan,
+) -> bool {
+    let length = gap.1.since(gap.0).saturating_sub(effects.delay(number));
+    if let Some(bound) = bound(hearing, gap, plan) {
+        return length > bound;
+    }
+    if length > hearing.every * 2 + TAKEOVER {
+        effects.except(number, Exception::AudioGap);
+    }
+    false
 }
 
 /// Checks the RTP that all ends received, at the end of the run.
@@ -76,17 +120,20 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
         corruptions.any(|fault| fault.from <= at && at < fault.until + AFTER)
     };
     let mut strange = heard.strange.iter();
-    let strange = strange.find(|(at, number, _)| !effects.is_forged(*number) && !corrupts(*at));
+    let strange = strange.find(|(at, number, _)| {
+        !effects.is_forged(*number)
+            && !effects.excuses(*number, corrupts(*at).then_some(Exception::CorruptedMessage))
+    });
     if let Some((_, _, said)) = strange {
         oracle.found(at, CROSSED, said.clone());
     }
     for ((number, end), hearing) in &heard.ends {
-        if effects.is_harmed(*number) || is_deaf(plan, *number, *end, effects) {
+        if is_skipped(plan, *number, *end, effects) {
             continue;
         }
         // With a late offer or hold, an end expects RTP before the other sends; I-42 considers both ends.
         let mut gaps = hearing.gaps.iter().filter(|_| plan.variety.manners.is_empty());
-        let long = gaps.find(|gap| bound(hearing, **gap, plan).is_some_and(|most| gap.1.since(gap.0) > most));
+        let long = gaps.find(|gap| is_too_long(*number, hearing, **gap, effects, plan));
         if let Some((from, until)) = long {
             let (from, ms) = (from.as_nanos() / 1_000_000, until.since(*from).as_millis());
             oracle.found(
@@ -99,11 +146,7 @@ pub fn judge(oracle: &Oracle, at: Instant, air: &Air, effects: &Effects, plan: &
 }
 
 /// The longest RTP gap allowed for an end; `None` if the faults at that time exceed one node's death.
-pub(super) fn bound(
-    hearing: &RtpReception,
-    (from, until): (Instant, Instant),
-    plan: &Plan,
-) -> Option<Duration> {
+fn bound(hearing: &RtpReception, (from, until): (Instant, Instant), plan: &Plan) -> Option<Duration> {
     let mut deaths = 0;
     for fault in &plan.faults {
         let over = if fault.kind == Kind::Crash { fault.from } else { fault.until };
@@ -116,7 +159,10 @@ pub(super) fn bound(
             | Kind::LimitLowered
             | Kind::Overload
             | Kind::ClockJump
-            | Kind::ClockDrift => {}
+            | Kind::ClockDrift
+            | Kind::Duplication
+            | Kind::Reordering => {}
+            kind if kind.needs_names() => {}
             _ => return None,
         }
     }

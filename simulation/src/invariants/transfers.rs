@@ -62,7 +62,7 @@ pub(crate) async fn judge(site: &mut Site<'_>, parties: &Parties) -> Vec<Outcome
             break verdicts;
         }
         // As in any call, a successor does not repeat the BYE of an ended call if the network has lost it (I-44).
-        let is_harmed = |story: &&mut Story| site.world.effects.is_harmed(transfers::number(story.place()));
+        let is_harmed = |story: &&mut Story| site.world.effects.is_affected(transfers::number(story.place()));
         parties.stories().iter_mut().filter(is_harmed).for_each(|story| story.probe_last_leg(now));
         site.pass(now + STEP).await;
     };
@@ -144,7 +144,7 @@ impl<'a> Judged<'a> {
         Judged {
             story,
             is_corrupted: effects.is_forged(number),
-            is_harmed: effects.is_harmed(number),
+            is_harmed: effects.is_affected(number),
             is_disturbed: plan.faults.iter().any(overlaps) || effects.any_took_none(from, until),
             has_lost_address: own.any(|node| effects.took_none(node, from, plan.calm + AFTER)),
         }

@@ -25,12 +25,20 @@ pub struct CountedOnce {
     admitted: BTreeSet<u64>,
     /// Those of calls that another trunk has forwarded.
     forwarded: BTreeSet<u64>,
+    /// The trunks that forward calls.
+    forwarders: BTreeSet<trunk::Name>,
 }
 
 impl CountedOnce {
     /// Creates the check for this variety.
     pub fn new(variety: Variety) -> CountedOnce {
-        CountedOnce { variety, seen: BTreeSet::new(), admitted: BTreeSet::new(), forwarded: BTreeSet::new() }
+        CountedOnce {
+            variety,
+            seen: BTreeSet::new(),
+            admitted: BTreeSet::new(),
+            forwarded: BTreeSet::new(),
+            forwarders: [forwarder()].into(),
+        }
     }
 
     fn see(&mut self, state: &State) {
@@ -70,6 +78,9 @@ impl CountedOnce {
         {
             let of = if is_linked { &mut self.forwarded } else { &mut self.admitted };
             of.insert(number);
+            if is_linked {
+                self.forwarders.extend(trunk::Name::new(trunk).ok());
+            }
         }
     }
 }
@@ -103,11 +114,8 @@ impl Invariant for CountedOnce {
                 let live = state.calls().filter(|record| !record.admit.emergency).count();
                 let own = compare(&self.admitted, day(state, trunk_name()), live);
                 let live = state.calls().filter(|record| is_forwarded(record)).count();
-                // If numbers forward calls, each has its own trunk.
-                let forwarded = || {
-                    compare(&self.forwarded, day(state, forwarder()), live).filter(|_| !self.variety.forwards)
-                };
-                own.or_else(forwarded)
+                let counted = self.forwarders.iter().map(|trunk| day(state, trunk.clone())).sum();
+                own.or_else(|| compare(&self.forwarded, counted, live))
             })
         })
     }

@@ -1,0 +1,60 @@
+//! What the network has done to the SIP datagrams of one call.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use machine::Instant;
+
+/// The losses and delays of a call's messages.
+#[derive(Debug, Default)]
+pub(super) struct Delivery {
+    /// The lost messages that no retransmission has replaced yet, each with the time of its first loss.
+    missing: BTreeMap<Vec<u8>, Instant>,
+    longest_delay: Duration,
+    total_delay: Duration,
+}
+
+impl Delivery {
+    /// A copy of a message is lost.
+    pub(super) fn lose(&mut self, now: Instant, message: &[u8]) {
+        self.missing.entry(message.to_vec()).or_insert(now);
+    }
+
+    /// A copy of a message arrives, later than usual by `delay`.
+    pub(super) fn deliver(&mut self, now: Instant, message: &[u8], delay: Duration) {
+        let first_sent = self.missing.remove(message).unwrap_or(now);
+        let delay = now.since(first_sent) + delay;
+        self.longest_delay = self.longest_delay.max(delay);
+        self.total_delay += delay;
+    }
+
+    /// Whether a message has not arrived, or too late.
+    pub(super) fn is_harmed(&self) -> bool {
+        !self.missing.is_empty() || self.longest_delay > DELAY_MAX
+    }
+
+    /// The sum of the delays, including the waits for retransmissions.
+    pub(super) const fn total_delay(&self) -> Duration {
+        self.total_delay
+    }
+}
+
+/// The longest delay that excuses nothing. It covers two retransmissions, after T1 and 3·T1.
+const DELAY_MAX: Duration = Duration::from_secs(2);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_timely_copy_of_the_same_message_repairs_a_loss() {
+        for (copy, after_ms, is_harmed) in
+            [(b"BYE", 1_500, false), (b"BYE", 3_500, true), (b"ACK", 500, true)]
+        {
+            let mut delivery = Delivery::default();
+            delivery.lose(Instant::ZERO, b"BYE");
+            delivery.deliver(Instant::ZERO + Duration::from_millis(after_ms), copy, Duration::ZERO);
+            assert_eq!(delivery.is_harmed(), is_harmed, "after {after_ms} ms");
+        }
+    }
+}
