@@ -1,7 +1,6 @@
 //! The plan of a run: its nodes, homes, calls and faults. All of it follows from the seed; a shrunken run leaves out
 //! some of it.
 
-use crate::forwards;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -12,6 +11,7 @@ use trunk::settings::{AuthMethod, Probe};
 use trunk::{Emergency, Gateway, Name, Resource, SipTarget, Transport, Trunk};
 
 use crate::accounts;
+use crate::conversations::{self, Outage, TenantScript};
 use crate::deployment::{self, Deployment};
 use crate::fault::{self, Fault, Kind};
 use crate::manners::Choice;
@@ -19,7 +19,6 @@ use crate::names;
 use crate::prepaid::{self, Prepaid};
 use crate::redirects;
 use crate::sip_text::PREFIX;
-use crate::transfers::{self, Transfer};
 use crate::variety::{Homes, Variety};
 
 /// The plan of a run.
@@ -71,8 +70,10 @@ pub struct Plan {
     pub old: bool,
     /// Whether callers authenticate by digest.
     pub has_passwords: bool,
-    /// The call transfers, which have parties of their own.
-    pub transfers: Vec<Transfer>,
+    /// The tenants of conversations, which have parties of their own.
+    pub tenants: Vec<TenantScript>,
+    /// The outages of the services that conversations use.
+    pub outages: Vec<Outage>,
 }
 
 /// A call to be placed.
@@ -97,6 +98,10 @@ pub struct Cut {
     pub stored: Option<(String, Box<Plan>)>,
     /// Only these faults, by their places.
     pub faults: Option<BTreeSet<usize>>,
+    /// Only these parts of the conversations, by their indexes.
+    pub parts: Option<BTreeSet<usize>>,
+    /// Whether a world with `only` has conversations too.
+    pub conversations: bool,
     /// Only so many calls.
     pub calls: Option<usize>,
     /// Nothing but faults of one kind, and peers that do nothing but that.
@@ -168,8 +173,10 @@ impl Plan {
             planned.hang_up_together();
         }
         planned.take_ways(glare);
-        if cut.only.is_none() {
+        if cut.only.is_none() || cut.conversations {
             planned.deployment = Deployment::of(seed);
+        }
+        if cut.only.is_none() {
             redirects::widen(&mut planned);
         }
         planned.faults = match cut.only {
@@ -198,8 +205,10 @@ impl Plan {
         planned
             .place(&mut rng, if busy || cut.busy { BUSY } else { u32::from(planned.shard_size.clamp(1, 3)) });
         planned.homes = planned.variety.floating(homes);
+        if cut.only.is_none() || cut.conversations {
+            conversations::draw(&mut planned);
+        }
         if cut.only.is_none() {
-            planned.transfers = Transfer::draw_all(&planned);
             planned.keep_floating(&mut options);
         }
         planned
@@ -207,6 +216,9 @@ impl Plan {
 
     /// Leaves out what is cut.
     fn cut(&mut self, cut: &Cut) {
+        if let Some(parts) = &cut.parts {
+            conversations::retain_parts(self, |index| parts.contains(&index));
+        }
         if let Some(only) = &cut.faults {
             let mut place = 0..;
             self.faults.retain(|_| place.next().is_some_and(|place| only.contains(&place)));
@@ -227,7 +239,7 @@ impl Plan {
     /// Sets `keep-floating` in some small worlds of floating homes, with a limit that faults outlast or one that they
     /// do not.
     fn keep_floating(&mut self, rng: &mut Rng) {
-        let is_possible = self.homes > 0 && self.shard_size == 0 && self.transfers.is_empty() && !self.old;
+        let is_possible = self.homes > 0 && self.shard_size == 0 && !self.old;
         if rng.below(5) == 0 && is_possible {
             self.guarded = true;
             self.keep_floating_ms = if rng.below(2) == 0 { 3_000 } else { 60_000 };
@@ -405,10 +417,6 @@ impl Plan {
             let host = self.host_of(place);
             let over = if self.variety.is_callee_over_tcp(place) { ";transport=tcp" } else { "" };
             carrier.settings.media = self.variety.gateway_media();
-            if self.has_forwards() {
-                carrier.settings.identity.sent_prefixes =
-                    [(forwards::ALLOWED.to_owned(), PREFIX.to_owned())].into_iter().collect();
-            }
             let interval = if self.variety.watchful { PROBES / 4 } else { PROBES };
             carrier.settings.probe = Probe { interval, down_after: 2, up_after: 2 };
             if let Some(redirects) = self.variety.redirects {
@@ -427,8 +435,7 @@ impl Plan {
             self.variety.redirects.and_then(|it| it.trunk(self.prepaid().is_some())).into_iter().chain(help);
         let paid = self.prepaid().into_iter().flat_map(Prepaid::resources);
         let all = [Resource::Trunk(Box::new(pbx))].into_iter().chain(forwarder).chain(carriers).chain(more);
-        let forwarded = if self.has_forwards() { forwards::resources(self) } else { Vec::new() };
-        let all = all.chain(paid).chain(forwarded).chain(transfers::resources(self));
+        let all = all.chain(paid);
         // Convert passwords to the form in which a node stores them.
         let seal = auth::Seal::new(&SECRET);
         let mut all: Vec<Resource> =
@@ -457,11 +464,6 @@ impl Plan {
     /// The prepaid mode, if any. An older program does not support it.
     pub fn prepaid(&self) -> Option<Prepaid> {
         self.variety.prepaid.filter(|_| !self.old)
-    }
-
-    /// Whether numbers forward calls. An older program does not bill that.
-    pub const fn has_forwards(&self) -> bool {
-        self.variety.forwards && !self.old
     }
 
     /// The emergency numbers, which all gateways carry.
@@ -511,7 +513,8 @@ impl Default for Plan {
             keep_floating_ms: 0,
             old: false,
             has_passwords: false,
-            transfers: Vec::new(),
+            tenants: Vec::new(),
+            outages: Vec::new(),
         }
     }
 }

@@ -89,9 +89,9 @@ pub fn tariff() -> Name {
     Name::new("prices").expect("a word")
 }
 
-/// Whether some tenant has no money left for another call, as a copy of the state has it.
+/// Whether the callers' tenant has no money left for another call, as a copy of the state has it.
 pub fn is_spent(state: &State) -> bool {
-    let tenants = state.resources().tenants.values();
+    let tenants = state.resources().tenants.get(&tenant()).into_iter();
     let mut limited = tenants.filter_map(|tenant| Some((&tenant.name, tenant.credit?)));
     limited.any(|(name, credit)| {
         let (money, reserved) = state.balance(name).map_or((0, 0), |it| (it.money.0, it.reserved.0));

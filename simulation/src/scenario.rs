@@ -16,11 +16,12 @@ use trunk::settings::PortRange;
 
 use crate::accounts::{self, Settled};
 use crate::branches::Branches;
+use crate::conversations::Played;
 use crate::eavesdropper::{self, Eavesdropper};
 use crate::fault::{Kind, Site, perform};
 use crate::healing::{Progress, ails};
 use crate::invariants::{
-    JudgedCalls, Oracle, View, Violation, all, judge, left, live_number, of_accounts, sound, talk, transfers,
+    JudgedCalls, Oracle, View, Violation, all, judge, left, live_number, of_accounts, sound, talk,
 };
 use crate::known_failures::{self, KnownFailure};
 use crate::members::Members;
@@ -28,7 +29,6 @@ use crate::peer_behaviour::PeerBehaviour;
 use crate::peers::{Peer, PeerState, Wish, live};
 use crate::plan::{self, Plan};
 use crate::sip_text::SipText;
-use crate::transfers::Parties;
 use crate::variety::Homes;
 use crate::world::{DETECT, World};
 
@@ -64,8 +64,8 @@ pub struct Figures {
     pub effects: Vec<(Kind, u64)>,
     /// The count of each branch of the state machine.
     pub branches: Vec<(String, u64)>,
-    /// The kind and the outcome of each transfer, such as `blind=done`.
-    pub transfers: Vec<String>,
+    /// The conversations, which count as placed calls too.
+    pub conversations: Vec<Played>,
     /// The number of steps: messages and other events.
     pub steps: u64,
     /// The duration of the run, in simulated milliseconds.
@@ -178,7 +178,7 @@ fn oracle(plan: &Plan, world: &World, settled: Option<&Settled>) -> Arc<Oracle> 
             return;
         }
         watch.sent(at, life, way, bytes);
-        if let Some(message) = message.filter(|_| !crate::transfers::is_party(way)) {
+        if let Some(message) = message.filter(|_| !crate::conversations::is_party(way)) {
             ways.lock().unwrap_or_else(PoisonError::into_inner).sees(&message, life.node() == 0);
         }
     }));
@@ -228,9 +228,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let configs = (1..=plan.nodes).map(|id| (links(id), ppm(id), config(plan, id, plan::node(id)))).collect();
     let mut members = Members::found(&mut world, configs).await.expect("nodes start on empty disks");
     let first = members.alive().into_iter().next().expect("all are up");
-    while (plan.prepaid().is_some() || plan.has_forwards() || !plan.transfers.is_empty())
-        && !first.cluster().read(|state| state.version().bills_forwards())
-    {
+    while plan.prepaid().is_some() && !first.cluster().read(|state| state.version().bills_forwards()) {
         tokio::time::sleep(STEP).await;
     }
     first.cluster().put(plan.resources(None)).await.expect("it was not fenced off").expect("good resources");
@@ -255,8 +253,9 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let (at, up, waiting, links) = (clock.now(), members.up(), members.waiting(), &*world.links);
     let violations =
         oracle.end(&View { at, nodes: &nodes, moved: &nodes, up: &up, waiting: &waiting, links });
-    figures.placed = stories.calls.len();
-    figures.judged = JudgedCalls::count(&effects, stories.calls.keys().copied());
+    figures.placed = stories.calls.len() + figures.conversations.len();
+    let conversations = figures.conversations.iter().map(|played| played.number);
+    figures.judged = JudgedCalls::count(&effects, stories.calls.keys().copied().chain(conversations));
     let answered = |story: &&crate::peers::Story| story.callees.iter().any(|end| end.answered.is_some());
     figures.answered = stories.calls.values().filter(answered).count();
     let made = nodes.iter().map(|node| node.cluster().read(cluster::State::cdrs_made));
@@ -296,7 +295,6 @@ fn once_more(members: &Members, oracle: &Oracle, at: Instant) -> Vec<(String, u6
 /// Faults, then calm, healing, a probe of what survived, and the end of all calls.
 async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures) {
     let clock = site.world.clock.clone();
-    let parties = Parties::start(site.plan, site.world.wire.clone());
     site.pass(plan::FIRST - STEP).await;
     let before = tasks(site);
     perform(site).await;
@@ -320,9 +318,6 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
         site.pass(clock.now() + TALK).await;
         talk::all_hear(site.oracle, clock.now(), air, peer_state, &site.world.effects, site.plan);
     }
-    let outcomes = transfers::judge(site, &parties).await;
-    let kinds = site.plan.transfers.iter().map(crate::Transfer::kind);
-    figures.transfers = kinds.zip(&outcomes).map(|(kind, outcome)| format!("{kind}={outcome}")).collect();
     for (wish, wait) in
         [(Wish::CallersProbe, PROBE), (Wish::CalleesProbe, PROBE), (Wish::CallersHangUp, PROBE)]
     {
@@ -332,6 +327,7 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
         }
     }
     peer_state.wish.set(Wish::CalleesHangUp);
+    finish_conversations(site).await;
     let deadline = clock.now() + END_MAX;
     while clock.now() < deadline && !(peer_state.stories.borrow().are_over() && is_empty(site)) {
         site.pass(clock.now() + STEP).await;
@@ -349,8 +345,17 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
     if let Some(left) = leftovers(site, &before).await {
         site.oracle.found(clock.now(), HEALS, format!("when all calls had ended: {left}"));
     }
-    transfers::judge_records(site, &parties, &outcomes);
+    figures.conversations = site.conversations.judge(site.world, site.members, site.oracle);
     peer_state.wish.set(Wish::Leave);
+}
+
+/// Lets the conversations play their scripts to the end.
+async fn finish_conversations(site: &mut Site<'_>) {
+    let deadline = site.world.clock.now() + CONVERSATIONS_MAX;
+    while site.world.clock.now() < deadline && !site.conversations.are_over() {
+        site.pass(site.world.clock.now() + STEP).await;
+    }
+    site.conversations.close(site.world, site.members);
 }
 
 /// Reports a shard that keeps quota although no call has needed it for longer than its lease.
@@ -381,7 +386,11 @@ async fn leftovers(site: &mut Site<'_>, before: &[usize]) -> Option<String> {
         site.pass(site.world.clock.now() + STEP * 10).await;
     }
     let now = tasks(site);
-    if site.plan.faults.is_empty() && site.plan.variety.tcp == 0 && now != before {
+    if site.plan.faults.is_empty()
+        && site.plan.variety.tcp == 0
+        && site.plan.tenants.is_empty()
+        && now != before
+    {
         return Some(format!("the nodes had {before:?} tasks, and have {now:?}"));
     }
     site.members.alive().iter().find_map(|node| {
@@ -438,6 +447,8 @@ const REGISTERED: Duration = Duration::from_secs(3);
 const TALK: Duration = Duration::from_millis(2_500);
 /// Time for the peers of adopted calls to learn the new address.
 const SETTLE: Duration = Duration::from_millis(5_500);
+/// Long conversations may wait for one channel, one after another.
+const CONVERSATIONS_MAX: Duration = Duration::from_secs(360);
 const STEP: Duration = Duration::from_millis(100);
 /// Time allowed for a request through both legs, or for a BYE.
 const PROBE: Duration = Duration::from_secs(2);

@@ -59,8 +59,6 @@ pub struct Variety {
     pub manners: Manners,
     /// The tariff of the callers' prepaid tenant, if calls are charged.
     pub prepaid: Option<Prepaid>,
-    /// Whether three calls of four are to numbers of ours that forward them.
-    pub forwards: bool,
     /// Whether a rate deck of many chunks is being loaded whenever a fault begins.
     pub decks: bool,
 }
@@ -102,11 +100,6 @@ impl Variety {
             manners: manners::of(seed),
             prepaid,
             decks: rng.below(8) == 0,
-            forwards: crate::forwards::of(seed)
-                && redirects.is_none()
-                && accounts.is_none()
-                && prepaid.is_none()
-                && !emergencies,
         }
     }
 
@@ -134,7 +127,6 @@ impl Variety {
             accounts: None,
             manners: Manners::of([]),
             prepaid: None,
-            forwards: false,
             decks: false,
         }
     }
@@ -158,8 +150,8 @@ impl Variety {
     }
 
     /// Whether a call is for an emergency number.
-    pub const fn is_emergency(&self, number: u32) -> bool {
-        self.emergencies && number % 4 == 3
+    pub fn is_emergency(&self, number: u32) -> bool {
+        self.emergencies && number % 4 == 3 && crate::conversations::conversation_of(number).is_none()
     }
 
     /// Whether a caller uses TCP.
@@ -204,7 +196,6 @@ impl fmt::Display for Variety {
         f.write_str(if self.holds { ", callers hold" } else { "" })?;
         f.write_str(if self.emergencies { ", some call for help" } else { "" })?;
         f.write_str(if self.decks { ", rate decks are loaded" } else { "" })?;
-        f.write_str(if self.forwards { ", numbers forward most calls" } else { "" })?;
         match self.prepaid {
             Some(Prepaid::Calls(calls)) => write!(f, ", {calls} calls are paid")?,
             Some(Prepaid::Time) => f.write_str(", calls are paid by the second")?,

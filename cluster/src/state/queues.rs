@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use imbl::OrdMap;
 use machine::ClusterTime;
+use machine::museum::planted;
 use record::{CallId, CallRecord, IvrState};
 use trunk::{Name, Resources, Scope, Step};
 
@@ -68,6 +69,9 @@ impl Queues {
         record: Option<&CallRecord>,
         most: impl FnOnce() -> usize,
     ) -> u32 {
+        if planted("queue-in-any-order") {
+            return 0;
+        }
         let Some(callers) = self.by_scope.get(scope) else { return 0 };
         let rank = record.and_then(|it| Some((it.queue()?.since, it.id)));
         let before = callers.range((Bound::Unbounded, rank.map_or(Bound::Unbounded, Bound::Excluded)));
@@ -76,6 +80,9 @@ impl Queues {
 
     /// The callers whose turn has come. `free` gives the free channels of a limit; without a limit, one caller is served at a time.
     pub(super) fn turns(&self, free: impl Fn(&Scope) -> Option<usize>) -> Vec<CallId> {
+        if planted("queue-in-any-order") {
+            return self.callers();
+        }
         let mut turns = Vec::new();
         for (scope, callers) in &self.by_scope {
             let (looked_at, served) = free(scope).map_or((1, 1), |free| (usize::MAX, free));

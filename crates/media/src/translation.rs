@@ -29,6 +29,9 @@ impl Translation {
         let (start, end) =
             (header_length(bytes)?, bytes.len().checked_sub(padding.map_or(0, |it| usize::from(*it)))?);
         bytes.get_mut(1).into_iter().for_each(|kind| *kind = *kind & 0x80 | payload);
+        if machine::museum::planted("other-law-dropped") {
+            return None;
+        }
         if let Some(table) = table {
             for octet in bytes.get_mut(start..end)? {
                 *octet = table.get(usize::from(*octet)).copied().unwrap_or_default();

@@ -271,12 +271,19 @@ impl Agent {
     }
 }
 
+/// A line for the log, with the call's number if it has one.
 fn summary(message: &Message) -> String {
-    format!(
-        "{} [{}] {} {}",
-        message.start(),
-        message.header("CSeq"),
+    let call = crate::sip_text::number_in(message.text.as_bytes()).map(|number| format!("#{number}"));
+    let direction =
+        ["sendonly", "recvonly", "inactive"].into_iter().find(|word| message.body().contains(word));
+    let details = [
         message.formats(),
-        message.header("Warning")
-    )
+        direction.unwrap_or_default(),
+        message.sdp_line("SIP/2.0 "),
+        message.header("Warning"),
+        message.header("Reason"),
+        call.as_deref().unwrap_or_default(),
+    ];
+    let details: Vec<&str> = details.into_iter().filter(|detail| !detail.is_empty()).collect();
+    format!("{} [{}] {}", message.start(), message.header("CSeq"), details.join(" "))
 }

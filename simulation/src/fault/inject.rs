@@ -15,6 +15,7 @@ use node::{NodeHandle, StartError};
 
 use super::operator::OperatorTask;
 use super::{Fault, Kind, Who, shards};
+use crate::conversations::Conversations;
 use crate::disk::MemDisk;
 use crate::invariants::{Oracle, View};
 use crate::members::Members;
@@ -33,6 +34,8 @@ pub struct Site<'a> {
     pub oracle: &'a Oracle,
     /// The plan of the run.
     pub plan: &'a Plan,
+    /// The conversations, which advance as time passes.
+    pub conversations: Conversations,
     pub(super) works: FuturesUnordered<BoxFuture<'static, Done>>,
     pub(super) rng: Rng,
     /// The nodes affected by each active fault.
@@ -123,6 +126,7 @@ impl<'a> Site<'a> {
         let (before, older, copies, errand) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new(), None);
         let (stopping, looks) = (BTreeSet::new(), 0);
         Site {
+            conversations: Conversations::new(plan, world),
             world,
             members,
             oracle,
@@ -157,6 +161,7 @@ impl<'a> Site<'a> {
             }
             self.fire_armed();
             self.bury();
+            self.conversations.poll(self.world, self.members);
             let (nodes, up, waiting) = (self.members.alive(), self.members.up(), self.members.waiting());
             let (at, links) = (clock.now(), &*self.world.links);
             self.oracle.look(&View { at, nodes: &nodes, moved: &nodes, up: &up, waiting: &waiting, links });

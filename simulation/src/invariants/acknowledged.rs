@@ -68,7 +68,8 @@ impl Acknowledged {
             return Some(Exception::CorruptedMessage);
         }
         // Adoptions are tracked only for the calls of the plan's callers.
-        let was_away = |node| sent.is_of_transfer() && self.effects.took_none(node, Instant::ZERO, sent.at);
+        let was_away =
+            |node| sent.is_of_conversation() && self.effects.took_none(node, Instant::ZERO, sent.at);
         let is_lost = self.effects.adoption(number).is_some()
             || crate::plan::node_at(sent.to.ip()).is_some_and(was_away);
         is_lost.then_some(Exception::FixedHomeLost)

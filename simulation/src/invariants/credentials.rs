@@ -49,7 +49,7 @@ impl Invariant for NoLeak {
         "I-35 credentials go to their own gateway and realm only"
     }
 
-    fn covers_transfers(&self) -> bool {
+    fn covers_conversations(&self) -> bool {
         false
     }
 

@@ -30,7 +30,10 @@ impl Invariant for NoLegEarly {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let number = message.number?;
-        if !sent.is_of_transfer() || message.start != Start::Response(200) || self.effects.is_forged(number) {
+        if !sent.is_of_conversation()
+            || message.start != Start::Response(200)
+            || self.effects.is_forged(number)
+        {
             return None;
         }
         let sender = sent.node(sent.life.node())?;

@@ -30,7 +30,7 @@ impl Invariant for EmergencyCallsPass {
         "I-27 no limit and no rule refuses an emergency call"
     }
 
-    fn covers_transfers(&self) -> bool {
+    fn covers_conversations(&self) -> bool {
         false
     }
 

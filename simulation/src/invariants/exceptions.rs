@@ -41,8 +41,12 @@ pub enum Exception {
     ConnectionRefused,
     /// A BYE or re-INVITE got 481, because the call had just ended at its other end or in a takeover.
     RequestAfterEnd,
-    /// A menu ended a call that no callee took.
-    MenuEnded,
+    /// A digit was lost, changed or repeated while a fault lasted.
+    DigitInFault,
+    /// Storage, a stream or a recorder failed, and the call went on without it or ended as its settings demand.
+    ServiceOutage,
+    /// The conversation broke an invariant, as a known failure does, and may have been cut short.
+    Violation,
     /// A node carried an emergency call without a commit, so that no other node knew its state.
     EmergencyWithoutMajority,
     /// A PRACK or a BYE was late or missing during a fault of a node or of its links.
@@ -57,7 +61,7 @@ pub enum Exception {
 
 impl Exception {
     /// Every exception.
-    pub const ALL: [Exception; 25] = [
+    pub const ALL: [Exception; 27] = [
         Exception::HarmedMessage,
         Exception::ConnectionLost,
         Exception::CorruptedMessage,
@@ -77,7 +81,9 @@ impl Exception {
         Exception::LateAnswer,
         Exception::ConnectionRefused,
         Exception::RequestAfterEnd,
-        Exception::MenuEnded,
+        Exception::DigitInFault,
+        Exception::ServiceOutage,
+        Exception::Violation,
         Exception::EmergencyWithoutMajority,
         Exception::DelayedByFault,
         Exception::AudioGap,
@@ -107,7 +113,9 @@ impl Exception {
             Exception::LateAnswer => "late-answer",
             Exception::ConnectionRefused => "connection-refused",
             Exception::RequestAfterEnd => "request-after-end",
-            Exception::MenuEnded => "menu-ended",
+            Exception::DigitInFault => "digit-in-fault",
+            Exception::ServiceOutage => "service-outage",
+            Exception::Violation => "violation",
             Exception::EmergencyWithoutMajority => "emergency-without-majority",
             Exception::DelayedByFault => "delayed-by-fault",
             Exception::AudioGap => "audio-gap",

@@ -109,7 +109,7 @@ impl Invariant for OneFinal {
             return None;
         }
         let found = match (message.is_final_to_invite(), message.start) {
-            (Some(status), _) if is_caller(sent.to.ip()) || sent.is_of_transfer() => {
+            (Some(status), _) if is_caller(sent.to.ip()) || sent.is_of_conversation() => {
                 let alone = node_at(sent.from.ip()).is_some() && status >= 300;
                 self.answered(&message, status, alone || self.effects.is_harmed(number))
             }

@@ -1,7 +1,7 @@
 //! I-20, I-38: no node reveals to one side of a call the other side's addresses or network-internal headers.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::{Invariant, Sent};
@@ -15,12 +15,14 @@ pub struct Hidden {
     effects: Arc<Effects>,
     /// The Call-ID of each caller.
     callers: BTreeMap<u32, String>,
+    /// The SIP addresses of the parties of conversations.
+    parties: BTreeSet<SocketAddr>,
 }
 
 impl Hidden {
     /// Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>) -> Hidden {
-        Hidden { effects, callers: BTreeMap::new() }
+        Hidden { effects, callers: BTreeMap::new(), parties: BTreeSet::new() }
     }
 }
 
@@ -45,6 +47,10 @@ impl Invariant for Hidden {
         let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
         let (from, to) = (sent.from.ip(), sent.to.ip());
         if sent.life.node() == 0 {
+            if sent.is_of_conversation() {
+                self.parties
+                    .extend([5060, crate::deployment::TLS_PORT].map(|port| SocketAddr::new(from, port)));
+            }
             if is_caller(from) && message.start == Start::Request("INVITE") {
                 self.callers.entry(number).or_insert_with(|| message.call_id.to_owned());
             }
@@ -53,13 +59,12 @@ impl Invariant for Hidden {
         if node_at(to).is_some() {
             return None;
         }
-        let far = match to {
-            _ if is_caller(to) => "10.0.2.",
-            // The PBXs and the carriers of transfers.
-            IpAddr::V4(ip) if ip.octets()[2] == 7 => "10.0.8.",
-            IpAddr::V4(ip) if ip.octets()[2] == 8 => "10.0.7.",
-            _ => "10.0.1.",
-        };
+        if sent.is_of_conversation() {
+            let mut others = self.parties.iter().filter(|party| party.ip() != to);
+            let found = others.find_map(|party| shows(sent.bytes, &party.to_string()))?;
+            return Some(format!("call #{number}: {to} {found}"));
+        }
+        let far = if is_caller(to) { "10.0.2." } else { "10.0.1." };
         let is_shared = is_callee(to) && self.callers.get(&number).is_some_and(|id| id == message.call_id);
         let found =
             if is_shared { Some("has the caller's Call-ID".to_owned()) } else { shows(sent.bytes, far) };

@@ -86,7 +86,7 @@ impl Invariant for KeptSafely {
         "I-63 a kept address only answers, and yields to an announcement"
     }
 
-    fn covers_transfers(&self) -> bool {
+    fn covers_conversations(&self) -> bool {
         false
     }
 
@@ -166,8 +166,8 @@ impl Invariant for ExceptKept {
         self.inner.clause()
     }
 
-    fn covers_transfers(&self) -> bool {
-        self.inner.covers_transfers()
+    fn covers_conversations(&self) -> bool {
+        self.inner.covers_conversations()
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {

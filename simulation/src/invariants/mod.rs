@@ -38,7 +38,6 @@ mod minority;
 mod mute;
 mod offers;
 mod paid;
-mod payers;
 mod promises;
 mod queues;
 mod rebound;
@@ -54,7 +53,6 @@ pub mod sound;
 mod speakers;
 mod strangers;
 pub mod talk;
-pub(crate) mod transfers;
 mod versions;
 mod windows;
 mod written;
@@ -161,9 +159,9 @@ impl Sent<'_> {
         self.node(self.life.node()).and_then(holder).is_some_and(|holder| self.node(holder.0).is_none())
     }
 
-    /// Whether it is from or for a party of a transfer.
-    pub(crate) fn is_of_transfer(&self) -> bool {
-        crate::transfers::is_party(Hop { from: self.from, to: self.to, line: self.line })
+    /// Whether it is from or for a party of a conversation.
+    pub(crate) fn is_of_conversation(&self) -> bool {
+        crate::conversations::is_party(Hop { from: self.from, to: self.to, line: self.line })
     }
 }
 
@@ -188,9 +186,9 @@ pub struct View<'a> {
 pub trait Invariant: Send {
     /// Its number and its sentence.
     fn clause(&self) -> &'static str;
-    /// Whether it also checks the datagrams of the parties of transfers, which are not callers and callees of the plan.
+    /// Whether it also checks the datagrams of the parties of conversations, which are not callers and callees of the plan.
     /// Only a check that depends on the trunk and the gateways of the plan may leave them out.
-    fn covers_transfers(&self) -> bool {
+    fn covers_conversations(&self) -> bool {
         true
     }
     /// Checks a datagram as it is sent. Returns the violation, if any.
@@ -209,9 +207,10 @@ pub trait Invariant: Send {
     }
 }
 
-/// The call number of a record, unless it is a call of a transfer.
+/// The call number of a record, unless it is a call of a conversation.
 pub(crate) fn number_of(record: &CallRecord) -> Option<u32> {
-    number_in(record.admit.facts.to.as_bytes()).filter(|number| !crate::transfers::is_number(*number))
+    number_in(record.admit.facts.to.as_bytes())
+        .filter(|number| crate::conversations::conversation_of(*number).is_none())
 }
 
 /// The call number of a live call.
@@ -357,8 +356,11 @@ impl Oracle {
         let message = SipText::read(bytes);
         let Hop { from, to, line } = way;
         let sent = Sent { at, life, from, to, line, bytes, message, nodes: &nodes };
-        let is_of_transfer = sent.is_of_transfer();
-        watch.ask(at, |it| if is_of_transfer && !it.covers_transfers() { None } else { it.sent(&sent) });
+        let is_of_conversation = sent.is_of_conversation();
+        watch.ask(
+            at,
+            |it| if is_of_conversation && !it.covers_conversations() { None } else { it.sent(&sent) },
+        );
         watch.nodes = nodes;
     }
 
@@ -432,16 +434,10 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     all.extend(
         plan.prepaid().map(|prepaid| Box::new(PaidFor::new(prepaid, plan.variety)) as Box<dyn Invariant>),
     );
-    all.extend(
-        (0..plan.transfers.len()).map(|place| Box::new(PaidFor::of_transfer(place)) as Box<dyn Invariant>),
-    );
     all.extend(elected::LeaderIsElected::new(plan).map(|it| Box::new(it) as Box<dyn Invariant>));
     all.extend(kept::checks(plan, world));
     if plan.variety.decks {
         all.push(Box::new(decks::DeckIsWhole));
-    }
-    if plan.has_forwards() {
-        all.push(Box::new(payers::EveryLegIsPaid));
     }
     if !plan.old && plan.faults.iter().any(|fault| fault.kind == Kind::NatRebinding) {
         all.push(Box::new(rebound::FollowsRebinding::default()));

@@ -9,9 +9,9 @@ use machine::Instant;
 use trunk::Name;
 
 use super::{Invariant, View};
+use crate::conversations;
 use crate::prepaid::{Prepaid, tenant};
 use crate::sip_text::number_in;
-use crate::transfers;
 use crate::variety::Variety;
 
 /// I-50, in a world where calls cost something.
@@ -32,21 +32,16 @@ impl PaidFor {
         PaidFor { prepaid, variety, tenant: tenant(), billed: BTreeMap::new(), reported: BTreeSet::new() }
     }
 
-    /// Creates the check for the tenant of a transfer, by its place in the plan.
-    pub(super) fn of_transfer(place: usize) -> PaidFor {
-        PaidFor { tenant: transfers::name_of(place), ..PaidFor::new(Prepaid::Time, Variety::plain()) }
-    }
-
-    /// Whether the tenant pays for a CDR. The callers' tenant pays for all but those of transfers.
-    fn pays(&self, cdr: &Cdr) -> bool {
+    /// Whether the tenant pays for a CDR. The callers' tenant pays for all but those of conversations.
+    fn pays(cdr: &Cdr) -> bool {
         let mut names = cdr.tenant.iter().chain(&cdr.gateway);
-        names.find(|name| transfers::is_name(name.as_str())).cloned().unwrap_or_else(tenant) == self.tenant
+        !names.any(|name| conversations::is_name(name.as_str()))
     }
 
     /// Whether an emergency call ended when the tenant had no money left. It reserves none, and is charged what is free.
     fn is_emergency_without_money(&self, cdr: &Cdr) -> bool {
         matches!(self.prepaid, Prepaid::Calls(_))
-            && number_in(cdr.to.as_bytes()).is_some_and(|number| self.variety.is_emergency(number))
+            && number_in(cdr.facts.to.as_bytes()).is_some_and(|number| self.variety.is_emergency(number))
             && cdr.events.iter().any(|event| event == "balance-used-up")
     }
 
@@ -67,7 +62,7 @@ impl PaidFor {
     fn check(&mut self, state: &State, now: Instant) -> Option<String> {
         let mut found = None;
         for (number, cdr) in state.cdrs() {
-            if !self.pays(cdr) {
+            if !Self::pays(cdr) {
                 continue;
             }
             let amount = cdr.price.as_ref().and_then(|price| price.amount).map(|amount| amount.0);

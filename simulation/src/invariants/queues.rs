@@ -5,23 +5,23 @@ use std::collections::BTreeMap;
 use call::CallId;
 use cluster::State;
 use machine::ClusterTime;
-use trunk::Scope;
+use trunk::{Name, Scope};
 
 use super::{Invariant, Leaps, View};
 
 /// I-65, in each node's replica.
 #[derive(Debug, Default)]
 pub struct InOrder {
-    last: BTreeMap<u64, Callers>,
+    last: BTreeMap<u64, BTreeMap<Scope, Callers>>,
     leaps: Leaps,
 }
 
-/// For each caller: when it joined, and whether it has a channel.
-type Callers = BTreeMap<CallId, (ClusterTime, bool)>;
+/// For each caller and its flow: when it joined, and whether it has a channel.
+type Callers = BTreeMap<(CallId, Name), (ClusterTime, bool)>;
 
-/// Compares two looks at the one queue of a world. `free` is the number of free channels at the second.
+/// Compares two looks at the callers that wait for one limit. `free` is the number of free channels at the second.
 fn breach(before: &Callers, now: &Callers, free: usize) -> Option<String> {
-    let both = || now.iter().filter_map(|(call, now)| Some((*call, *before.get(call)?, *now)));
+    let both = || now.iter().filter_map(|(call, now)| Some((call.0, *before.get(call)?, *now)));
     if let Some((call, ..)) = both().find(|(_, was, is)| was.0 != is.0) {
         return Some(format!("call {call} has lost its place"));
     }
@@ -33,14 +33,24 @@ fn breach(before: &Callers, now: &Callers, free: usize) -> Option<String> {
     })
 }
 
-/// The callers and the free channels, read from the records and not from the state's own index.
-fn read(state: &State) -> (Callers, usize) {
-    let callers = state.calls().filter_map(|it| Some((it.id, (it.queue()?.since, it.has_target_slots()))));
-    let free = |scope: &Scope| {
-        Some(state.resources().concurrent(scope)?.saturating_sub(state.usage(scope).concurrent))
-    };
-    let free = state.calls().find_map(|it| free(it.queue()?.scopes.first()?));
-    (callers.collect(), free.map_or(usize::MAX, |it| it as usize))
+/// The callers of each limit, read from the records and not from the state's own index.
+fn read(state: &State) -> BTreeMap<Scope, Callers> {
+    let mut queues: BTreeMap<Scope, Callers> = BTreeMap::new();
+    for record in state.calls() {
+        let (Some(place), Some(ivr)) = (record.queue(), &record.ivr) else { continue };
+        for scope in &place.scopes {
+            queues
+                .entry(scope.clone())
+                .or_default()
+                .insert((record.id, ivr.flow.clone()), (place.since, record.has_target_slots()));
+        }
+    }
+    queues
+}
+
+fn free_channels(state: &State, scope: &Scope) -> usize {
+    let limit = state.resources().concurrent(scope).unwrap_or(u32::MAX);
+    limit.saturating_sub(state.usage(scope).concurrent) as usize
 }
 
 impl Invariant for InOrder {
@@ -51,11 +61,16 @@ impl Invariant for InOrder {
     fn look(&mut self, view: &View<'_>) -> Option<String> {
         view.moved.iter().find_map(|node| {
             let cluster = node.cluster();
-            let (id, (now, free)) = (cluster.node().0, cluster.read(read));
+            let id = cluster.node().0;
+            let now = cluster.read(read);
             // Within a leap a caller may have been served and returned to its place.
-            let free = if self.leaps.leapt(id, cluster.applied()) { usize::MAX } else { free };
+            let has_leapt = self.leaps.leapt(id, cluster.applied());
             let before = self.last.entry(id).or_default();
-            let found = breach(before, &now, free);
+            let found = now.iter().find_map(|(scope, callers)| {
+                let free =
+                    if has_leapt { usize::MAX } else { cluster.read(|state| free_channels(state, scope)) };
+                breach(before.get(scope)?, callers, free)
+            });
             *before = now;
             found.map(|found| format!("on node {id}, {found}"))
         })
@@ -67,7 +82,11 @@ mod tests {
     use super::*;
 
     fn callers(all: [(u64, bool); 2]) -> Callers {
-        (1..).zip(all).map(|(id, (since, is_served))| (CallId(id), (ClusterTime(since), is_served))).collect()
+        let flow = Name::new("queue").unwrap();
+        (1..)
+            .zip(all)
+            .map(|(id, (since, is_served))| ((CallId(id), flow.clone()), (ClusterTime(since), is_served)))
+            .collect()
     }
 
     #[test]

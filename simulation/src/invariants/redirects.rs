@@ -320,7 +320,7 @@ impl Invariant for Redirected {
         "I-25 a redirect is followed once, to trusted targets only"
     }
 
-    fn covers_transfers(&self) -> bool {
+    fn covers_conversations(&self) -> bool {
         false
     }
 

@@ -47,7 +47,7 @@ fn is_full(state: &State, lent: impl Fn(&Scope) -> u32) -> bool {
     let mut scopes: Vec<&Scope> = state.slots().map(|(scope, ..)| scope).collect();
     // Slots come scope by scope.
     scopes.dedup_by(|a, b| std::ptr::eq(*a, *b));
-    scopes.retain(|scope| !crate::transfers::is_name(scope.name().as_str()));
+    scopes.retain(|scope| !crate::conversations::is_name(scope.name().as_str()));
     let mut scopes = scopes.into_iter().chain([&trunk]);
     let has_full = scopes.any(|scope| {
         let limit = state.resources().concurrent(scope);
@@ -112,7 +112,7 @@ impl Invariant for NoFalseRefusal {
         "I-2 no refusal while a slot is free"
     }
 
-    fn covers_transfers(&self) -> bool {
+    fn covers_conversations(&self) -> bool {
         false
     }
 

@@ -145,7 +145,7 @@ impl Invariant for Rehomed {
         "I-8 who talks in an adopted call is told where it lives"
     }
 
-    fn covers_transfers(&self) -> bool {
+    fn covers_conversations(&self) -> bool {
         false
     }
 

@@ -9,10 +9,10 @@ use node::NodeHandle;
 use trunk::Scope;
 
 use super::{Invariant, View, unseen_cdrs};
+use crate::conversations;
 use crate::plan::trunk_name;
 use crate::redirects::forwarder;
 use crate::sip_text::number_in;
-use crate::transfers;
 use crate::variety::Variety;
 
 /// The rates of I-1, when all calls have ended and their CDRs are known. Emergency calls do not count.
@@ -74,7 +74,7 @@ impl CountedOnce {
         // The attempts of a call that was lost with its shard are unknown.
         if (has_tried || reason.ends_with("lost with most of its nodes"))
             && !is_emergency
-            && !transfers::is_name(trunk)
+            && !conversations::is_name(trunk)
         {
             let of = if is_linked { &mut self.forwarded } else { &mut self.admitted };
             of.insert(number);

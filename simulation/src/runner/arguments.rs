@@ -1,5 +1,6 @@
 //! The command line of `banyan-sim`.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crate::Cut;
@@ -44,6 +45,8 @@ pub struct Arguments {
     pub anew: bool,
     /// Whether the museum omits the heading and the totals of its table.
     pub rows_only: bool,
+    /// A text of the violation or known failure that a shrunk plan must keep.
+    pub keep: Option<String>,
     /// The file into which the plan is written.
     pub save: Option<String>,
 }
@@ -69,6 +72,7 @@ impl Arguments {
             seeds_max: 1_000,
             anew: false,
             rows_only: false,
+            keep: None,
             save: None,
         };
         let mut words = words.iter();
@@ -94,6 +98,7 @@ impl Arguments {
                 "--trace" => read.trace = Some(value.clone()),
                 "--svg" => read.svg = Some(value.clone()),
                 "--call" => read.call = Some(value.parse().ok()?),
+                "--keep" => read.keep = Some(value.clone()),
                 "--save" => read.save = Some(value.clone()),
                 "--rate" => read.rate = value.parse().ok().filter(|rate| *rate > 0)?,
                 "--plant" => read.plant = Some(value.clone()),
@@ -110,6 +115,7 @@ impl Arguments {
         match word {
             "--digest" => Some(&mut self.digest),
             "--busy" => Some(&mut self.cut.busy),
+            "--conversations" => Some(&mut self.cut.conversations),
             "--anew" => Some(&mut self.anew),
             "--rows-only" => Some(&mut self.rows_only),
             _ => None,
@@ -124,8 +130,8 @@ fn read_cut(cut: &mut Cut, option: &str, value: &str) -> Option<()> {
             let stored = Stored::open(value).inspect_err(|error| eprintln!("{value}: {error}")).ok()?;
             cut.stored = Some((value.to_owned(), Box::new(stored.plan)));
         }
-        "--faults" if value == "none" => cut.faults = Some([].into()),
-        "--faults" => cut.faults = Some(value.split(',').map(str::parse).collect::<Result<_, _>>().ok()?),
+        "--faults" => cut.faults = Some(read_indexes(value)?),
+        "--parts" => cut.parts = Some(read_indexes(value)?),
         "--only" => cut.only = Some(Kind::named(value)?),
         "--manner" => cut.manner = Some(Choice::named(value)?),
         "--nodes" => cut.nodes = Some(value.parse().ok().filter(|nodes| (3..=15).contains(nodes))?),
@@ -136,18 +142,28 @@ fn read_cut(cut: &mut Cut, option: &str, value: &str) -> Option<()> {
     Some(())
 }
 
+fn read_indexes(text: &str) -> Option<BTreeSet<usize>> {
+    if text == "none" {
+        return Some(BTreeSet::new());
+    }
+    text.split(',').map(|index| index.parse().ok()).collect()
+}
+
+fn write_indexes(indexes: &BTreeSet<usize>) -> String {
+    let list: Vec<String> = indexes.iter().map(usize::to_string).collect();
+    if list.is_empty() { "none".to_owned() } else { list.join(",") }
+}
+
 /// The options that select and cut a plan, and the bug that is planted in this process.
 pub fn cut_options(cut: &Cut) -> Vec<String> {
-    let faults = cut.faults.as_ref().map(|faults| {
-        let list: Vec<String> = faults.iter().map(usize::to_string).collect();
-        if list.is_empty() { "none".to_owned() } else { list.join(",") }
-    });
     let option = |name: &str, value: Option<String>| value.map(|value| vec![name.to_owned(), value]);
     let options = [
         option("--plan", cut.stored.as_ref().map(|(name, _)| name.clone())),
         option("--only", cut.only.map(|it| it.to_string())),
         option("--manner", cut.manner.map(|it| it.to_string())),
-        option("--faults", faults),
+        cut.conversations.then(|| vec!["--conversations".to_owned()]),
+        option("--faults", cut.faults.as_ref().map(write_indexes)),
+        option("--parts", cut.parts.as_ref().map(write_indexes)),
         option("--nodes", cut.nodes.map(|it| it.to_string())),
         option("--shard-size", cut.shard_size.map(|it| it.to_string())),
         cut.busy.then(|| vec!["--busy".to_owned()]),

@@ -6,6 +6,7 @@ mod failure;
 mod ladder;
 mod log;
 mod museum;
+mod pairs;
 mod picture;
 mod report;
 mod shrink;
@@ -24,7 +25,7 @@ pub use ladder::Ladder;
 
 const USAGE: &str = "\
 usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faults 0,2] [--calls N] [--trace FILE] [--digest]
-                      [--shard-size 0|3|5] [--busy] [--svg FILE [--call N]] [--log FILTER]
+                      [--shard-size 0|3|5] [--busy] [--conversations] [--parts 0,2] [--svg FILE [--call N]] [--log FILTER]
                                        one world; says what was wrong, and shows the call that it befell. --log info (or
                                        cluster=debug, …) has what the nodes log on stderr
        banyan-sim replay --seed N …    the same
@@ -36,9 +37,9 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
        banyan-sim sweep --seeds A..B [--minutes M] [--jobs N]
                                        many worlds, each in a process of its own, until one is bad
        banyan-sim coverage --seeds A..B [--jobs N]
-                                       the same, bad ones or not, and how often each kind of fault took effect
-       banyan-sim shrink --seed N [--save FILE]
-                                       fewer faults and fewer calls with the same failure
+                                       the same, bad ones or not, with the effects of faults and the pairs of features that met
+       banyan-sim shrink --seed N [--keep TEXT] [--save FILE]
+                                       fewer faults, calls and features with the same failure, or with one whose report has TEXT
        banyan-sim faults               the catalogue
        banyan-sim manners              what peers may do beside: --manner NAME has it alone in any world, --manner rude has
                                        what a rude world draws

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use crate::conversations::{Feature, Features, Played};
 use crate::fault::Kind;
 use crate::{Plan, Run};
 
@@ -28,8 +29,7 @@ pub fn of_run(seed: u64, run: &Run) -> String {
         figures.effects.iter().map(|(kind, times)| format!("{kind}={times}")).collect();
     let _ = writeln!(text, "{EFFECTS}{}", effects.join(" "));
     let branches = figures.branches.iter().map(|(branch, times)| format!("{branch}:{times}"));
-    let transfers = figures.transfers.iter().map(|outcome| format!("transfer-{outcome}:1"));
-    let branches: Vec<String> = branches.chain(transfers).collect();
+    let branches: Vec<String> = branches.collect();
     let _ = writeln!(text, "{BRANCHES}{}", branches.join(" "));
     let exceptions: Vec<String> = figures
         .judged
@@ -38,6 +38,10 @@ pub fn of_run(seed: u64, run: &Run) -> String {
         .map(|(exception, calls)| format!("{}:{calls}", exception.name()))
         .collect();
     let _ = writeln!(text, "{EXCEPTIONS}{}", exceptions.join(" "));
+    for played in &figures.conversations {
+        let condition = if played.is_disturbed { DISTURBED } else { "calm" };
+        let _ = writeln!(text, "{CONVERSATION}{} {condition} {}", played.number, played.features);
+    }
     for (known, violation) in &run.known {
         let _ = writeln!(text, "{KNOWN}{} {violation}", known.name);
     }
@@ -50,6 +54,8 @@ pub fn of_run(seed: u64, run: &Run) -> String {
 
 const EFFECTS: &str = "effects ";
 const EXCEPTIONS: &str = "exceptions ";
+const CONVERSATION: &str = "conversation #";
+const DISTURBED: &str = "disturbed";
 const KNOWN: &str = "KNOWN ";
 const BRANCHES: &str = "branches ";
 
@@ -68,6 +74,18 @@ pub fn branches(said: &str) -> BTreeMap<String, u64> {
 /// Parses the number of calls of each exception from a report.
 pub fn exceptions(report: &str) -> BTreeMap<String, u64> {
     counts(report, EXCEPTIONS)
+}
+
+/// Parses the conversations from a report.
+pub fn conversations(report: &str) -> impl Iterator<Item = Played> {
+    report.lines().filter_map(|line| {
+        let mut words = line.strip_prefix(CONVERSATION)?.split(' ');
+        Some(Played {
+            number: words.next()?.parse().ok()?,
+            is_disturbed: words.next()? == DISTURBED,
+            features: Features(words.filter_map(Feature::named).collect()),
+        })
+    })
 }
 
 /// Parses the names of the known failures from a report.
@@ -93,6 +111,11 @@ pub fn figure(said: &str, name: &str) -> u64 {
     words.next().and_then(|value| value.parse().ok()).unwrap_or_default()
 }
 
+/// The lines of violations and known failures.
+pub fn failures(report: &str) -> impl Iterator<Item = &str> {
+    report.lines().filter(|line| line.starts_with("VIOLATION ") || line.starts_with(KNOWN))
+}
+
 /// The clauses that were breached.
 pub fn clauses(said: &str) -> Vec<String> {
     let breaches = said.lines().filter_map(|line| line.strip_prefix("VIOLATION "));
@@ -115,8 +138,12 @@ pub fn of_plan(plan: &Plan) -> String {
         // Writing into a String can't fail.
         let _ = write!(text, "\nfault {place}: {fault}");
     }
-    for (place, transfer) in plan.transfers.iter().enumerate() {
-        let _ = write!(text, "\ntransfer #{}: {transfer}", crate::transfers::number(place));
+    let _ = write!(text, "\nnodes have {}", plan.deployment);
+    for outage in &plan.outages {
+        let _ = write!(text, "\noutage: {outage}");
+    }
+    for (index, tenant) in plan.tenants.iter().enumerate() {
+        let _ = write!(text, "\ntenant {index}: {tenant}");
     }
     text
 }

@@ -6,22 +6,28 @@ use anstream::println;
 
 use super::arguments::{Arguments, cut_words};
 use super::report;
-use super::sweep::ran;
-use crate::{Cut, Plan};
+use super::sweep::{Ran, ran};
+use crate::{Cut, Plan, conversations};
 
 /// Shrinks a bad seed.
 pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
     let cut = &arguments.cut;
     let Some(first) = ran(seed, cut) else { return ExitCode::from(2) };
-    if first.good {
-        println!("seed {seed} is good");
+    let clauses = report::clauses(&first.said);
+    let is_same = |run: &Ran| match &arguments.keep {
+        Some(text) => report::failures(&run.said).any(|line| line.contains(text)),
+        // A run that panics names no clause; then any panic is the same failure.
+        None => !run.good && report::clauses(&run.said).first() == clauses.first(),
+    };
+    if !is_same(&first) {
+        println!(
+            "seed {seed} {}",
+            if arguments.keep.is_some() { "has no failure with that text" } else { "is good" }
+        );
         return ExitCode::SUCCESS;
     }
-    let clauses = report::clauses(&first.said);
     let fails = |cut: &Cut| {
-        // A run that panics names no clause; then any panic is the same failure.
-        let same =
-            ran(seed, cut).is_some_and(|it| !it.good && report::clauses(&it.said).first() == clauses.first());
+        let same = ran(seed, cut).is_some_and(|run| is_same(&run));
         println!("{}{}: {}", seed, cut_words(cut), if same { "fails so too" } else { "does not" });
         same
     };
@@ -32,6 +38,15 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
     let calls = Plan::of(seed, &small).calls.len();
     let with = |calls: usize| Cut { calls: Some(calls), ..small.clone() };
     let small = with(shortest(calls, |calls| fails(&with(calls))));
+    let count = conversations::part_count(&Plan::of(seed, &Cut { parts: None, ..cut.clone() }));
+    let parts =
+        cut.parts.as_ref().map_or_else(|| (0..count).collect(), |parts| parts.iter().copied().collect());
+    let with = |parts: &[usize]| Cut {
+        parts: (count > 0).then(|| parts.iter().copied().collect()),
+        ..small.clone()
+    };
+    let small = with(&fewest(parts, |parts| fails(&with(parts))));
+
     let plan = Plan::of(seed, &small);
     println!("{}", report::of_plan(&plan));
     println!("replay: banyan-sim replay --seed {seed}{}", cut_words(&small));
@@ -41,6 +56,9 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> ExitCode {
 /// Removes what `fails` does not need: halves first, then quarters, and so on. It begins at the end, since a later fault
 /// can't change what happened before it.
 fn fewest(mut kept: Vec<usize>, mut fails: impl FnMut(&[usize]) -> bool) -> Vec<usize> {
+    if !kept.is_empty() && fails(&[]) {
+        return Vec::new();
+    }
     let mut size = kept.len();
     loop {
         size = size.div_ceil(2);
@@ -61,6 +79,9 @@ fn fewest(mut kept: Vec<usize>, mut fails: impl FnMut(&[usize]) -> bool) -> Vec<
 
 /// The smallest count that still `fails`, by bisection.
 fn shortest(mut count: usize, mut fails: impl FnMut(usize) -> bool) -> usize {
+    if count > 0 && fails(0) {
+        return 0;
+    }
     let mut step = count.div_ceil(2);
     while step > 0 {
         if count > step && fails(count - step) {

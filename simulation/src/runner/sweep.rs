@@ -1,6 +1,6 @@
 //! Runs many seeds, each in its own process: only then does the entropy that libraries draw follow from the seed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal as _, Read as _};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -9,6 +9,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use anstream::println;
 
 use super::arguments::{Arguments, cut_options};
+use super::pairs::Pairs;
 use super::report;
 use crate::Cut;
 use crate::branches::WANTED;
@@ -34,9 +35,10 @@ struct Seen {
     seeds: u64,
     bad: Vec<u64>,
     /// The seeds of each known failure.
-    known: BTreeMap<String, Vec<u64>>,
+    known: BTreeMap<String, BTreeSet<u64>>,
     calls: u64,
     judged_in_full: u64,
+    pairs: Pairs,
     exceptions: BTreeMap<String, u64>,
     simulated_ms: u64,
     effects: BTreeMap<Kind, (u64, u64)>,
@@ -60,8 +62,11 @@ impl Seen {
         for (exception, calls) in report::exceptions(&ran.said) {
             *self.exceptions.entry(exception).or_default() += calls;
         }
+        for played in report::conversations(&ran.said) {
+            self.pairs.add(&played);
+        }
         for name in report::known_failures(&ran.said) {
-            self.known.entry(name.to_owned()).or_default().push(ran.seed);
+            self.known.entry(name.to_owned()).or_default().insert(ran.seed);
         }
         if !ran.good {
             self.bad.push(ran.seed);
@@ -138,11 +143,12 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
     println!("seeds {}..{}: {}", seeds.start, seeds.end, seen.line());
     let share = 100.0 * seen.judged_in_full as f64 / seen.calls.max(1) as f64;
     println!("judged in full: {} of {} calls ({share:.1} %)", seen.judged_in_full, seen.calls);
+    println!("{}", seen.pairs.summary());
     for (name, seeds) in &seen.known {
-        println!("known failure {name}: seeds {seeds:?}");
+        println!("known failure {name}: seeds {:?}", Vec::from_iter(seeds));
     }
     if !stops {
-        println!("{}", seen.table());
+        println!("{}\n\n{}", seen.table(), seen.pairs.picture());
         println!("bad: {:?}", seen.bad);
     }
     match seen.bad.first() {

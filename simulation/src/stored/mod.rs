@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use toml::{Table, Value};
 
-pub(crate) use fields::{lines, mixes, text};
+pub(crate) use fields::{Line, lines, mixes, text};
 
 use crate::Plan;
 

@@ -131,6 +131,9 @@ impl Application {
     }
 
     fn hunt(&self) -> Option<Hunt> {
+        if planted("longest-wait-ignored-while-ringing") {
+            return self.ivr.is_at_step().then_some(Hunt { deadline: None });
+        }
         let deadline = self.wait.as_ref().zip(self.ivr.queue()).map(|(wait, queue)| wait.deadline(queue));
         self.ivr.is_at_step().then_some(Hunt { deadline })
     }

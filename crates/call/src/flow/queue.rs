@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use env::Sound;
+use machine::museum::planted;
 use machine::{ClusterTime, Instant};
 use record::QueuePlace;
 use trunk::{Queue, Scope, Target};
@@ -67,6 +68,9 @@ impl Runner<'_> {
                 wait.deadline(&queue).since(now),
             ));
             wait.retry_at = now + if self.app.was_limited { LIMITED } else { retry };
+            if planted("queue-tries-once") {
+                wait.retry_at = wait.deadline(&queue);
+            }
         } else if queue.announce.is_some() {
             // The announcements keep their rhythm over a takeover.
             let since = wait.began.1.as_millis() % queue.every.as_millis().max(1);

@@ -12,6 +12,7 @@ mod recorder_requests;
 use std::time::Duration;
 
 use env::{Attachment, AttachmentEvent, FileRecording, Sound};
+use machine::museum::planted;
 use machine::{ClusterTime, Instant};
 use record::{Change, Facts, Flow, Listener, RecordedFile, RecorderLeg, ServiceRecord, Side, recording_name};
 use sip::OwnedMessage;
@@ -74,7 +75,20 @@ impl Services {
         let by_wall =
             Duration::from_millis(u64::try_from(cx.wall().0.saturating_sub(record.began_at.0)).unwrap_or(0));
         let is_plausible = (by_log..by_log + Duration::from_secs(300)).contains(&by_wall);
-        Services::of(cx, media, record.clone(), if is_plausible { by_wall } else { by_log })
+        let mut record = record.clone();
+        if planted("pause-forgotten") {
+            record.is_paused = false;
+        }
+        if planted("recording-not-continued") {
+            record.files.clear();
+        }
+        if planted("events-forgotten") {
+            record.events.clear();
+        }
+        if planted("recorder-invited-again") {
+            record.parties.clear();
+        }
+        Services::of(cx, media, record, if is_plausible { by_wall } else { by_log })
     }
 
     fn of(cx: &Scope, media: &Media, record: ServiceRecord, passed: Duration) -> Box<Services> {

@@ -1,5 +1,6 @@
 //! Carries out the orders of the API that concern a call's audio, and notes every order in the record.
 
+use machine::museum::planted;
 use record::{DoneOrder, Listener, Playing, Side};
 use trunk::Name;
 use trunk::settings::Dtmf;
@@ -77,6 +78,7 @@ impl Serving<'_> {
     }
 
     fn begin_prompt(&mut self, to: Side, name: &str, tenant: Option<&Name>) -> Result<(), &'static str> {
+        let to = if planted("prompt-for-the-other-leg") { to.other() } else { to };
         if !playback::is_possible(self.media, to) {
             return Err(NO_AUDIO);
         }

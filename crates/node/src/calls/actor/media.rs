@@ -220,7 +220,10 @@ impl Actor for MediaActor {
             match msg {
                 Msg::Play(index, speech) => self.play(session.stream(index), speech.map(|speech| *speech)),
                 Msg::Dtmf(index, side, digit, ms) => {
-                    relay.press(session.stream(index), side.into(), digit, ms)
+                    if machine::museum::planted("info-digit-twice") {
+                        relay.press(session.stream(index), side.into(), digit, ms);
+                    }
+                    relay.press(session.stream(index), side.into(), digit, ms);
                 }
                 Msg::Recorded(mark) => {
                     relay.recorded(session.stream(mark.stream), mark.side.into(), mark.into())

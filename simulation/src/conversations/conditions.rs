@@ -1,0 +1,131 @@
+//! Whether faults disturb the world. The oracle's deadlines run only while they don't.
+
+use std::time::Duration;
+
+use machine::Instant;
+
+use super::script::Outage;
+use crate::fault::{Fault, Kind};
+use crate::members::Members;
+use crate::plan::Plan;
+use crate::services::{Health, Service};
+
+/// The faults and outages of a world so far.
+pub(super) struct Conditions {
+    faults: Vec<Fault>,
+    outages: Vec<Outage>,
+    /// The last moment at which a fault lasted, or the cluster changed or lacked a holder for a floating home.
+    fault_at: Option<Instant>,
+    /// The life of each ready node, its leader, and the sum of the epochs of all homes.
+    cluster: Vec<(u64, u64, Option<u64>, u64)>,
+}
+
+impl Conditions {
+    pub fn new(plan: &Plan) -> Conditions {
+        Conditions {
+            faults: plan.faults.clone(),
+            outages: plan.outages.clone(),
+            fault_at: None,
+            cluster: Vec::new(),
+        }
+    }
+
+    pub fn observe(&mut self, now: Instant, members: &Members) {
+        let mut cluster = Vec::new();
+        let mut is_serving = true;
+        for id in members.up() {
+            let Some(node) = members.handle(id).filter(|node| node.is_ready()) else { continue };
+            let epochs = node.cluster().read(|state| {
+                is_serving &=
+                    state.homes().all(|(_, home)| home.floating().is_none() || home.holder.is_some());
+                state.homes().map(|(_, home)| home.epoch.0).sum()
+            });
+            let life = members.life(id).map_or(0, |life| life.number());
+            cluster.push((id, life, node.cluster().status().leader.map(|leader| leader.0), epochs));
+        }
+        let has_begun = self.faults.iter().any(|fault| fault.from <= now && !is_harmless(fault.kind));
+        let has_changed = cluster != self.cluster || cluster.is_empty() || !is_serving;
+        if has_begun && has_changed || self.faults.iter().any(|fault| disturbs(fault, now)) {
+            self.fault_at = Some(now);
+        }
+        self.cluster = cluster;
+    }
+
+    /// Whether the cluster has had the time to recover from the last fault. A node may be down meanwhile.
+    pub fn is_calm(&self, now: Instant) -> bool {
+        self.fault_at.is_none_or(|at| now.since(at) > RECOVERY)
+    }
+
+    /// Whether a fault of one of these kinds lasted at some time of an interval.
+    pub fn had_fault(&self, kinds: &[Kind], from: Instant, until: Instant) -> bool {
+        self.faults
+            .iter()
+            .any(|fault| kinds.contains(&fault.kind) && fault.from <= until && from <= end_of(fault))
+    }
+
+    /// The health of a service; `None` stands for the recorders.
+    pub fn health(&self, service: Option<Service>, now: Instant) -> Health {
+        let is_now =
+            |outage: &&Outage| outage.service == service && (outage.from..outage.until).contains(&now);
+        self.outages.iter().find(is_now).map_or(Health::Good, |outage| outage.health)
+    }
+
+    /// Whether a service failed or hung at some time of an interval. Slowness excuses nothing.
+    pub fn had_outage(&self, service: Option<Service>, from: Instant, until: Instant) -> bool {
+        let mut outages =
+            self.outages.iter().filter(|outage| matches!(outage.health, Health::Failing | Health::Hanging));
+        outages.any(|outage| {
+            outage.service == service && outage.from <= until && from <= outage.until + RECOVERY
+        })
+    }
+
+    /// Whether any service is not in good health.
+    pub fn has_outage(&self, now: Instant) -> bool {
+        self.outages.iter().any(|outage| (outage.from..outage.until).contains(&now))
+    }
+}
+
+/// Faults that the parties of conversations must not notice.
+const fn is_harmless(kind: Kind) -> bool {
+    kind.needs_names()
+        || matches!(
+            kind,
+            Kind::Reapplication
+                | Kind::LimitLowered
+                | Kind::Overload
+                | Kind::ClockDrift
+                | Kind::ClockJump
+                | Kind::ClockWrong
+                | Kind::Duplication
+                | Kind::PeerCut
+                | Kind::NatRebinding
+        )
+}
+
+fn disturbs(fault: &Fault, now: Instant) -> bool {
+    // What these do shows as a change of the cluster. The time for which their node stays away is no excuse.
+    let is_observed = matches!(
+        fault.kind,
+        Kind::Crash
+            | Kind::CrashAtSync
+            | Kind::LongPause
+            | Kind::OldProgram
+            | Kind::CopyRestored
+            | Kind::GuardMute
+    );
+    !is_harmless(fault.kind)
+        && !is_observed
+        && (fault.from..=end_of(fault) + Duration::from_millis(100)).contains(&now)
+}
+
+/// The end of a fault's direct effects.
+fn end_of(fault: &Fault) -> Instant {
+    match fault.kind {
+        Kind::Delay => fault.until + Duration::from_micros(fault.amount.unsigned_abs()),
+        Kind::Corruption => fault.until + Duration::from_secs(5),
+        _ => fault.until,
+    }
+}
+
+/// A takeover, and a retransmission after it.
+const RECOVERY: Duration = Duration::from_millis(2_500);

@@ -1,0 +1,208 @@
+//! The ends of legs. I-8: each needs a reason. I-44: no leg outlasts its part in the conversation.
+
+use std::time::Duration;
+
+use machine::Instant;
+use trunk::Transport;
+
+use super::legs::Role;
+use super::route::Stage;
+use super::{Context, Conversation, Phase};
+use crate::conversations::oracle::{ENDS, Expectation, SURVIVES};
+use crate::conversations::parties::Ending;
+use crate::conversations::script::Feature;
+use crate::invariants::Exception;
+use crate::services::Service;
+
+impl Context<'_> {
+    /// Whether the operator or the spending cap may have forbidden a new leg since a time.
+    pub(super) fn is_restricted(&self, since: Instant) -> bool {
+        let bans = [Feature::Suspend, Feature::SuspendHangUp, Feature::Block, Feature::Delete];
+        self.operator.may_have_applied(&bans, since) || self.is_near_cap
+    }
+
+    /// The same, or the trunk may have been full.
+    pub(super) fn may_refuse(&self, since: Instant) -> bool {
+        self.is_restricted(since) || self.channel_taken >= Some(since)
+    }
+}
+
+impl Conversation {
+    /// All parties hang up.
+    pub fn abandon(&mut self, cx: &mut Context<'_>) {
+        self.end(cx);
+        for leg in 0..self.legs.len() {
+            self.hang_up(cx, leg);
+        }
+    }
+
+    /// From now on all legs must end. A consultation is a call of its own, so its caller hangs up.
+    pub(super) fn end(&mut self, cx: &mut Context<'_>) {
+        if self.phase != Phase::Running {
+            return;
+        }
+        self.phase = Phase::Ending(cx.now);
+        if let Some(consultation) = self.transfer.take().and_then(|transfer| transfer.consultation) {
+            self.hang_up(cx, consultation);
+        }
+    }
+
+    pub(super) fn handle_end(&mut self, cx: &mut Context<'_>, index: usize) {
+        let leg = &self.legs[index];
+        let (_, ending) = leg.phone.ended.clone().expect("it has ended");
+        let found = format!("{} ends with {ending:?}", leg.role);
+        let is_pending = |role| {
+            self.transfer
+                .as_ref()
+                .and_then(|transfer| transfer.route.as_ref())
+                .is_some_and(|route| role == Role::Staff(route.index))
+        };
+        let is_under_way = self.transfer.as_ref().is_some_and(|transfer| transfer.is_under_way());
+        let is_essential = match leg.role {
+            // An attempt that was given up has a successor, or the route fails.
+            Role::Customer => {
+                leg.phone.is_caller
+                    || self.customer().is_none() && (leg.phone.is_confirmed || ending == Ending::Left)
+            }
+            Role::Staff(0) if self.reached.is_empty() => leg.phone.is_caller,
+            Role::Staff(_) => self.partner == Some(index) && !is_under_way,
+            Role::Absent(_) | Role::Consultation => false,
+        };
+        let fails_transfer = match leg.role {
+            Role::Consultation => {
+                !is_under_way
+                    && self.transfer.as_ref().is_some_and(|transfer| {
+                        transfer.consultation == Some(index) && transfer.route.is_some()
+                    })
+            }
+            role => is_pending(role) && leg.phone.is_caller,
+        };
+        if let Ending::TimedOut(_) = ending {
+            let is_late = !leg.phone.is_confirmed && self.verdict.disturbed_at >= Some(leg.phone.began);
+            let exception = self.lost_message(cx).or(is_late.then_some(Exception::LateAnswer));
+            self.verdict.fail_unless(exception, SURVIVES, format!("{found}{}", self.circumstances(cx)));
+        }
+        match ending {
+            _ if self.phase != Phase::Running => {}
+            _ if fails_transfer => self.fail_transfer(cx, &found),
+            _ if !is_essential => {}
+            Ending::Left | Ending::TimedOut(_) => self.end(cx),
+            Ending::Released | Ending::Refused(..) | Ending::Unknown => self.explain_end(cx, &found),
+        }
+    }
+
+    /// The route has failed, and the conversation with it.
+    pub(super) fn fail_route(&mut self, cx: &mut Context<'_>, how: &str) {
+        let (since, features) = self
+            .route
+            .as_ref()
+            .map_or((self.began, String::new()), |route| (route.began, route.features.to_string()));
+        let needs_two_channels = cx.hosts.has(Feature::OneChannel)
+            && (self.has(Feature::Placed) || self.route.as_ref().is_some_and(|route| route.index > 0));
+        let is_emergency = self.has(Feature::Emergency)
+            && self.reached.is_empty()
+            && !cx.operator.may_have_applied(&[Feature::Delete], since);
+        if is_emergency || !cx.may_refuse(since) && !needs_two_channels {
+            let found = format!("the route ({features}) fails: {how}{}", self.circumstances(cx));
+            self.verdict.fail_unless(
+                self.verdict.if_disturbed(since, Exception::Unavailable),
+                SURVIVES,
+                found,
+            );
+        }
+        self.end(cx);
+    }
+
+    /// Handles an overdue route whose failure no party would be told. Returns whether it is one.
+    pub(super) fn fail_silently(&mut self, cx: &mut Context<'_>) -> bool {
+        if let Some(transfer) = self.transfer.as_ref().filter(|transfer| transfer.route.is_some()) {
+            let is_silent = transfer.is_unreported()
+                || self.lost_message(cx).is_some()
+                || cx.is_restricted(transfer.began);
+            if is_silent {
+                self.fail_transfer(cx, "nothing happens");
+            }
+            return is_silent;
+        }
+        let Some(route) = &self.route else { return false };
+        // A source whose trunk is deleted gets no response.
+        let is_unknown =
+            cx.operator.may_have_applied(&[Feature::Delete], route.began) && route.stage().0 == Stage::Start;
+        let is_silent = self.customer().is_none() && (self.has(Feature::Placed) || is_unknown);
+        if is_silent {
+            self.fail_route(cx, "nothing happens");
+            self.abandon(cx);
+        }
+        is_silent
+    }
+
+    /// The legs that have no part in the conversation any more.
+    pub(super) fn expected_ends(&self) -> Vec<Expectation> {
+        let pending = self.transfer.as_ref().filter(|transfer| transfer.route.is_some());
+        let routes = [self.route.as_ref(), pending.and_then(|transfer| transfer.route.as_ref())];
+        let mut unmet = Vec::new();
+        for (index, leg) in self.legs.iter().enumerate().filter(|(_, leg)| leg.phone.is_live()) {
+            let has_part = match leg.role {
+                Role::Customer => self.customer().is_none_or(|customer| customer == index),
+                Role::Consultation => pending.is_some(),
+                Role::Staff(route) | Role::Absent(route) => {
+                    self.partner == Some(index) || routes.iter().flatten().any(|known| known.index == route)
+                }
+            };
+            if !has_part || self.phase != Phase::Running {
+                unmet.push(Expectation {
+                    clause: ENDS,
+                    text: format!("{} is not released", leg.role),
+                    within: RELEASED_WITHIN,
+                });
+            }
+        }
+        unmet
+    }
+
+    /// The exception for a message that never arrived, if a fault explains that.
+    pub(super) fn lost_message(&self, cx: &Context<'_>) -> Option<Exception> {
+        if let Some(harm) = cx.effects.harm_to(self.call_number()) {
+            return Some(harm);
+        }
+        let exception = if self.uses_fixed_home(cx) {
+            Exception::FixedHomeLost
+        } else if self.legs.iter().any(|leg| cx.hosts.transport(leg.phone.device) != Transport::Udp) {
+            Exception::ConnectionRefused
+        } else {
+            return None;
+        };
+        self.verdict.if_disturbed(self.began, exception)
+    }
+
+    /// The cluster has ended a leg without which the conversation can't go on.
+    fn explain_end(&mut self, cx: &mut Context<'_>, how: &str) {
+        let is_ordered = self.orders.has_ended_call
+            || cx.operator.may_have_applied(&[Feature::SuspendHangUp], cx.now - RELEASED_WITHIN);
+        let has_left = |leg: usize| !self.legs[leg].phone.is_live();
+        let had_outage = |service| cx.conditions.had_outage(service, self.began, cx.now);
+        let lacks_recorder =
+            cx.hosts.has(Feature::Siprec) && (had_outage(None) || self.verdict.disturbed_at.is_some());
+        if is_ordered {
+            return self.end(cx);
+        }
+        if cx.hosts.has(Feature::Required) && (had_outage(Some(Service::Storage)) || lacks_recorder) {
+            self.verdict.exceptions.insert(Exception::ServiceOutage);
+        } else if self
+            .transfer
+            .as_ref()
+            .is_some_and(|transfer| transfer.is_under_way() && transfer.transferor.is_none_or(has_left))
+        {
+            self.fail_transfer(cx, how);
+        } else if self.route.is_some() {
+            self.fail_route(cx, how);
+        } else {
+            let exception = cx.effects.harm_to(self.call_number());
+            self.verdict.fail_unless(exception, SURVIVES, format!("{how}{}", self.circumstances(cx)));
+        }
+        self.end(cx);
+    }
+}
+
+/// A transferor that stays gets its BYE after 2 s.
+const RELEASED_WITHIN: Duration = Duration::from_secs(4);

@@ -1,0 +1,322 @@
+//! The legs of a conversation: how they begin, and what their telephones report.
+
+use std::fmt;
+use std::time::Duration;
+
+use machine::Instant;
+
+use super::{Context, Conversation, Phase};
+use crate::agent::Message;
+use crate::conversations::numbers::{Number, Party};
+use crate::conversations::oracle::{CopyKind, REQUESTS, RULES, Rate, TRANSFER};
+use crate::conversations::parties::{Change, Device, Event, Phone, codecs};
+use crate::conversations::script::Feature;
+use crate::conversations::tone::{Speaker, Tone};
+use crate::invariants::Exception;
+
+/// A telephone, and its part in the conversation.
+pub(super) struct Leg {
+    pub role: Role,
+    pub phone: Phone,
+    /// Its tone outside a pause.
+    pub speaker: Speaker,
+    /// The rate that its carrier's leg has, if any.
+    pub rate: Option<Rate>,
+    /// Whether a fault has met its set-up or its end.
+    pub is_timing_disturbed: bool,
+    /// Whether it was part of a connection between the customer and a person.
+    pub was_connected: bool,
+    /// When it ends its hold.
+    pub resume_at: Option<Instant>,
+    is_answer_handled: bool,
+    is_end_handled: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Customer,
+    /// The person at the end of the route with this index.
+    Staff(usize),
+    /// A telephone of that route that nobody answers.
+    Absent(usize),
+    /// The transferor's end of its call to the target.
+    Consultation,
+}
+
+impl Conversation {
+    /// Gives a message to the telephone of its dialog. Returns whether there is one.
+    pub fn receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        device: Device,
+        dialog: usize,
+        message: &Message,
+    ) -> bool {
+        let leg = self.legs.iter_mut().rfind(|leg| (leg.phone.device, leg.phone.dialog) == (device, dialog));
+        let Some(leg) = leg else { return false };
+        leg.phone.receive(cx.now, &mut cx.devices[device], message);
+        true
+    }
+
+    /// Takes a new INVITE. `called` is the number that it is for, unless it names none.
+    pub fn offer(
+        &mut self,
+        cx: &mut Context<'_>,
+        (device, dialog): (Device, usize),
+        invite: &Message,
+        called: Option<Number>,
+    ) {
+        let now = cx.now;
+        let party = called.map_or(Party::Staff, |number| number.party);
+        let index = called.map(|number| number.route).or(self.routes_mut().last().map(|route| route.index));
+        let index = index.unwrap_or_default();
+        self.check_rules(cx, device, invite, party);
+        let route = self.routes_mut().find(|route| route.index == index);
+        let status = match route {
+            _ if device == Device::Carrier => 200,
+            Some(route) => route.offer(now, party),
+            None => 480,
+        };
+        let agent = &mut cx.devices[device];
+        if status == 302 {
+            let mut response = agent.response(dialog, status);
+            response.set(&format!(
+                "Contact: <{}>",
+                cx.hosts.uri(device, &self.number(Party::Staff, index).to_string())
+            ));
+            return agent.send(dialog, &response);
+        }
+        let is_acceptable = invite.body().is_empty() || agent.dialogs[dialog].audio.accepts(invite);
+        if status >= 400 || !is_acceptable || self.phase != Phase::Running {
+            return agent.respond(dialog, if is_acceptable { status.max(480) } else { 488 });
+        }
+        let (role, rings, status) = match party {
+            _ if device == Device::Carrier => (Role::Customer, self.script.rings, 200),
+            Party::Absent => (Role::Absent(index), ABSENT_RINGS, 480),
+            _ => (Role::Staff(index), self.script.rings, 200),
+        };
+        self.check_called_once(cx, role);
+        let leg = self.add_leg(cx, role, device, dialog);
+        leg.rate = match device {
+            _ if invite.user() == "112" => None,
+            Device::Pbx => None,
+            _ if invite.uri().contains(";rn=") => Some(Rate::Ported),
+            _ => Some(Rate::Outgoing),
+        };
+        leg.phone.ring(&mut cx.devices[device], invite, now + rings, status);
+    }
+
+    /// The set-up fees of the carriers' legs so far.
+    pub fn fees(&self) -> u64 {
+        self.legs.iter().filter_map(|leg| leg.rate).map(Rate::setup).sum()
+    }
+
+    /// Places a call from one number to another. Returns the index of its leg.
+    pub(super) fn call(
+        &mut self,
+        cx: &mut Context<'_>,
+        role: Role,
+        device: Device,
+        [from, to]: [&str; 2],
+        fields: Vec<String>,
+    ) -> usize {
+        let is_first = self.legs.is_empty();
+        let has_offer = !is_first || !self.has(Feature::LateOffer);
+        let agent = &mut cx.devices[device];
+        agent.server = cx.hosts.server(device, self.script.servers[usize::from(!is_first)]);
+        let user = std::mem::replace(&mut agent.user, from.to_owned());
+        let dialog = agent.begin(to);
+        agent.user = user;
+        let leg = self.add_leg(cx, role, device, dialog);
+        leg.rate = (device == Device::Carrier && cx.hosts.has(Feature::TollFree)).then_some(Rate::Incoming);
+        leg.phone.call(&mut cx.devices[device], &fields, has_offer);
+        self.legs.len() - 1
+    }
+
+    pub(super) fn poll_legs(&mut self, cx: &mut Context<'_>) {
+        let is_disturbed = self.verdict.disturbed_at == Some(cx.now);
+        for index in 0..self.legs.len() {
+            let leg = &mut self.legs[index];
+            if leg.phone.wanted().is_none() && leg.resume_at.take_if(|at| cx.now >= *at).is_some() {
+                leg.phone.change(Change::Resume);
+            }
+            leg.phone.poll(cx.now, &mut cx.devices[leg.phone.device]);
+            let is_just_ended =
+                leg.phone.ended.as_ref().is_some_and(|(at, _)| cx.now.since(*at) < Duration::from_secs(1));
+            leg.is_timing_disturbed |= is_disturbed && !leg.is_answer_handled;
+            leg.is_timing_disturbed |= is_just_ended && (is_disturbed || !cx.conditions.is_calm(cx.now));
+            let is_answered = leg.phone.is_confirmed && !std::mem::replace(&mut leg.is_answer_handled, true);
+            let has_ended = !leg.phone.is_live() && !std::mem::replace(&mut leg.is_end_handled, true);
+            for event in std::mem::take(&mut leg.phone.events) {
+                match event {
+                    Event::Refused(change, status) => self.check_refusal(cx, index, change, status),
+                    event => self.handle_transfer_event(cx, index, event),
+                }
+            }
+            if is_answered {
+                self.handle_answer(cx, index);
+            }
+            if has_ended {
+                self.handle_end(cx, index);
+            }
+        }
+    }
+
+    /// The customer's leg, while it is up.
+    pub(super) fn customer(&self) -> Option<usize> {
+        self.legs.iter().rposition(|leg| leg.role == Role::Customer && leg.phone.is_up())
+    }
+
+    pub(super) fn hang_up(&mut self, cx: &mut Context<'_>, leg: usize) {
+        let phone = &mut self.legs[leg].phone;
+        phone.hang_up(cx.now, &mut cx.devices[phone.device]);
+    }
+
+    fn add_leg(&mut self, cx: &Context<'_>, role: Role, device: Device, dialog: usize) -> &mut Leg {
+        // The tone that has been free for longest.
+        let last_use = |speaker: &Speaker| {
+            let users = self
+                .legs
+                .iter()
+                .filter(|leg| leg.speaker == *speaker && !matches!(leg.role, Role::Absent(_)));
+            users
+                .map(|leg| leg.phone.ended.as_ref().map_or((true, leg.phone.began), |(at, _)| (false, *at)))
+                .max()
+        };
+        let speaker = match role {
+            Role::Customer => Speaker::Customer,
+            _ => (0..3).map(Speaker::Staff).min_by_key(last_use).expect("there are three"),
+        };
+        self.legs.push(Leg {
+            role,
+            phone: Phone::new(
+                cx.now,
+                device,
+                dialog,
+                cx.hosts.features(device),
+                Tone::Voice(self.script.id, speaker),
+            ),
+            speaker,
+            rate: None,
+            is_timing_disturbed: false,
+            was_connected: false,
+            resume_at: None,
+            is_answer_handled: false,
+            is_end_handled: false,
+        });
+        if self.uses_fixed_home(cx) {
+            self.note(Feature::FixedHome);
+        }
+        self.legs.last_mut().expect("it was just added")
+    }
+
+    fn handle_answer(&mut self, cx: &Context<'_>, index: usize) {
+        let leg = &self.legs[index];
+        let mut features = cx.hosts.features(leg.phone.device).0.clone();
+        features.retain(|feature| match feature {
+            Feature::CarrierFailover => !leg.phone.is_caller,
+            Feature::Portability => leg.rate == Some(Rate::Ported),
+            // These count when a request uses them.
+            Feature::PassRefer | Feature::TenantToken => false,
+            _ => true,
+        });
+        self.verdict.features.0.extend(features);
+        if leg.role != Role::Customer {
+            return;
+        }
+        for feature in [Feature::Outgoing, Feature::Emergency, Feature::Placed, Feature::LateOffer] {
+            if self.has(feature) {
+                self.note(feature);
+            }
+        }
+        // Without `required`, the manual promises no recording of a call that never has a leg of the trunk.
+        if self.has(Feature::Forward) && !cx.hosts.has(Feature::Required) {
+            return;
+        }
+        if cx.hosts.has(Feature::File) || cx.hosts.has(Feature::Required) {
+            self.copies.start(cx.now, CopyKind::File);
+        }
+        if cx.hosts.has(Feature::Siprec) {
+            self.copies.start(cx.now, CopyKind::Siprec);
+        }
+    }
+
+    /// I-58, and the signature of a call to a carrier.
+    fn check_rules(&mut self, cx: &Context<'_>, device: Device, invite: &Message, party: Party) {
+        if party == Party::Forbidden {
+            self.verdict.fail(RULES, format!("the forbidden target {} is called", invite.uri()));
+        }
+        if device == Device::Pbx || invite.user() == "112" {
+            return;
+        }
+        if let Some((action, since)) = cx.operator.ban(cx.now) {
+            let began = self.routes_mut().last().map_or(cx.now, |route| route.began);
+            let call = if began <= since { "an earlier call" } else { "a new call" };
+            let found =
+                format!("{call} reaches a carrier after `{}`{}", action.name(), self.circumstances(cx));
+            self.verdict.fail_unless(
+                self.verdict.if_disturbed(since, Exception::DelayedByFault),
+                RULES,
+                found,
+            );
+        }
+        if cx.has_stir
+            && self.script.is_outgoing()
+            && device == Device::Carrier
+            && invite.header("Identity").is_empty()
+        {
+            self.verdict.fail(REQUESTS, "a call to a carrier is not signed".to_owned());
+        }
+    }
+
+    fn check_called_once(&mut self, cx: &Context<'_>, role: Role) {
+        let is_earlier =
+            |leg: &&Leg| leg.role == role && !matches!(role, Role::Absent(_)) && leg.phone.is_live();
+        if let Some(earlier) = self.legs.iter().find(is_earlier) {
+            // An attempt that was given up may not have got its CANCEL or BYE yet.
+            let exception = self.verdict.if_disturbed(earlier.phone.began, Exception::LateAnswer);
+            let has_talked = !earlier.phone.receiver.detector.frames.is_empty() && earlier.phone.is_confirmed;
+            let found = format!("{role} is called twice{}", self.circumstances(cx));
+            self.verdict.fail_unless(if has_talked { None } else { exception }, TRANSFER, found);
+        }
+    }
+
+    /// I-73 for a re-INVITE or UPDATE.
+    fn check_refusal(&mut self, cx: &Context<'_>, index: usize, change: Change, status: u16) {
+        let is_allowed = match (change, status) {
+            // RFC 3261 §15.1.2: the dialog is ending.
+            (_, 487) => true,
+            // An UPDATE without an offer can't cross one (RFC 3311 §5.2).
+            (Change::Refresh, _) => false,
+            (_, 491 | 500) => true,
+            // The manual promises no transcoding that begins in the middle of a call.
+            (Change::Recode, 488) => {
+                self.legs.iter().any(|leg| codecs(cx.hosts.features(leg.phone.device)).len() == 1)
+            }
+            _ => false,
+        };
+        if !is_allowed && self.phase == Phase::Running {
+            let exception = match status {
+                500.. => self.verdict.if_disturbed(cx.now, Exception::Unavailable),
+                _ => None,
+            };
+            let found =
+                format!("{change:?} of {} gets {status}{}", self.legs[index].role, self.circumstances(cx));
+            self.verdict.fail_unless(exception, REQUESTS, found);
+        }
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Role::Customer => "the customer",
+            Role::Staff(_) => "the staff",
+            Role::Absent(_) => "an absent agent",
+            Role::Consultation => "the consultation",
+        })
+    }
+}
+
+/// An unanswered telephone rings for longer than any deadline of a call without faults.
+const ABSENT_RINGS: Duration = Duration::from_secs(20);

@@ -1,0 +1,262 @@
+//! One conversation: its parties follow a script, and what they observe is compared with what the manual promises.
+//!
+//! Any action may come at any moment, so nothing here predicts the product's steps. The parties' observations decide who
+//! should be connected, and whatever differs from that has a deadline.
+
+mod actions;
+mod audio;
+mod endings;
+mod legs;
+mod orders;
+mod records;
+mod route;
+mod transfer;
+
+use std::time::Duration;
+
+use machine::{Instant, WallTime};
+
+use super::conditions::Conditions;
+use super::numbers::{Number, Party, call_number};
+use super::operator::Operator;
+use super::oracle::{
+    AUDIO, Copies, Deadlines, Digits, ENDS, Endpoint, Expectation, REQUESTS, SERVED, Verdict,
+};
+use super::parties::{Device, Devices, Hosts, Stream};
+use super::script::{Feature, Script};
+use crate::fault::Effects;
+use crate::members::Members;
+use crate::plan::node_at;
+use actions::Agenda;
+use legs::{Leg, Role};
+use orders::Orders;
+use route::Route;
+use transfer::Transfer;
+
+/// What a conversation needs of its tenant and its world.
+pub(super) struct Context<'a> {
+    pub now: Instant,
+    pub wall: WallTime,
+    pub members: &'a Members,
+    pub conditions: &'a Conditions,
+    pub effects: &'a Effects,
+    pub hosts: &'a Hosts,
+    pub devices: &'a mut Devices,
+    pub operator: &'a mut Operator,
+    pub has_stir: bool,
+    /// When another conversation last used the trunk's only channel.
+    pub channel_taken: Option<Instant>,
+    /// Whether the tenant's spending cap may refuse a leg.
+    pub is_near_cap: bool,
+}
+
+pub(super) struct Conversation {
+    pub verdict: Verdict,
+    script: Script,
+    phase: Phase,
+    began: Instant,
+    agenda: Agenda,
+    legs: Vec<Leg>,
+    streams: Vec<Stream>,
+    /// The leg that the customer is connected to.
+    partner: Option<usize>,
+    /// The way to the next partner, while there is none.
+    route: Option<Route>,
+    transfer: Option<Transfer>,
+    /// The routes that have reached their person.
+    reached: Vec<usize>,
+    /// Whether a transfer has taken effect.
+    is_transferred: bool,
+    /// With whom, and since when, the customer has had an unchanged two-way session.
+    steady: Option<(Endpoint, Instant)>,
+    orders: Orders,
+    digits: Digits,
+    copies: Copies,
+    deadlines: Deadlines,
+    /// What the records must report.
+    events: Vec<&'static str>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Waiting,
+    Running,
+    /// A party has left at this time, and the others must be released.
+    Ending(Instant),
+    /// All legs had ended at this time.
+    Over(Instant),
+}
+
+impl Conversation {
+    pub fn new(script: Script) -> Conversation {
+        Conversation {
+            verdict: Verdict::default(),
+            phase: Phase::Waiting,
+            began: script.at,
+            agenda: Agenda::new(&script),
+            script,
+            legs: Vec::new(),
+            streams: Vec::new(),
+            partner: None,
+            route: None,
+            transfer: None,
+            reached: Vec::new(),
+            is_transferred: false,
+            steady: None,
+            orders: Orders::default(),
+            digits: Digits::default(),
+            copies: Copies::default(),
+            deadlines: Deadlines::default(),
+            events: Vec::new(),
+        }
+    }
+
+    pub const fn id(&self) -> u8 {
+        self.script.id
+    }
+
+    pub const fn call_number(&self) -> u32 {
+        call_number(self.script.id)
+    }
+
+    pub fn has_begun(&self) -> bool {
+        self.phase != Phase::Waiting
+    }
+
+    pub const fn is_over(&self) -> bool {
+        matches!(self.phase, Phase::Over(_))
+    }
+
+    /// Lets the parties do what is due. `may_begin`: the tenant exists, and its PBX can be called.
+    pub fn poll(&mut self, cx: &mut Context<'_>, may_begin: bool) {
+        self.verdict.now = cx.now;
+        if self.phase == Phase::Waiting && may_begin && cx.now >= self.script.at {
+            self.begin(cx);
+        }
+        let is_active = self.has_begun() && !self.is_over();
+        if is_active && (!cx.conditions.is_calm(cx.now) || self.deadlines.is_recovering()) {
+            self.verdict.disturbed_at = Some(cx.now);
+        }
+        self.poll_legs(cx);
+        self.poll_orders(cx);
+        if self.phase == Phase::Running {
+            self.poll_transfer(cx);
+            self.poll_agenda(cx);
+        }
+    }
+
+    /// Compares the present state with what it should be.
+    pub fn check(&mut self, cx: &mut Context<'_>) {
+        let mut unmet = Vec::new();
+        match self.phase {
+            Phase::Waiting | Phase::Over(_) => return,
+            Phase::Running => {
+                unmet.extend(self.expected_progress(cx));
+                unmet.extend(self.expected_changes());
+                unmet.extend(self.expected_audio(cx));
+            }
+            Phase::Ending(_) if self.legs.iter().any(|leg| leg.phone.is_live()) => {}
+            Phase::Ending(_) => self.phase = Phase::Over(cx.now),
+        }
+        unmet.extend(self.expected_ends());
+        if cx.conditions.has_outage(cx.now) {
+            self.note(Feature::Outage);
+        }
+        let is_calm = cx.conditions.is_calm(cx.now);
+        // At a floating home, the audio of an established call returns without any SIP message.
+        if !is_calm
+            && (self.uses_fixed_home(cx) || unmet.iter().any(|expectation| expectation.clause != AUDIO))
+        {
+            self.deadlines.extend();
+        }
+        if let Some(overdue) = self.deadlines.update(cx.now, is_calm, unmet).cloned() {
+            self.miss(cx, overdue);
+        }
+    }
+
+    fn begin(&mut self, cx: &mut Context<'_>) {
+        self.phase = Phase::Running;
+        self.began = cx.now;
+        self.route = Some(Route::new(cx.now, 0, &self.script.features));
+        let staff = self.number(Party::Staff, 0).to_string();
+        let customer = self.number(Party::Customer, 0).to_string();
+        if self.has(Feature::Placed) {
+            self.place(cx);
+        } else if self.script.is_outgoing() {
+            let dialled = if self.has(Feature::Emergency) { "112" } else { &customer };
+            self.call(cx, Role::Staff(0), Device::Pbx, [&staff, dialled], Vec::new());
+        } else {
+            let identity =
+                || format!("Identity: {}", crate::deployment::stir::identity(&customer, &staff, cx.wall));
+            let fields = Vec::from_iter(cx.has_stir.then(identity));
+            self.call(cx, Role::Customer, Device::Carrier, [&customer, &staff], fields);
+        }
+    }
+
+    /// Reports an overdue expectation, and ends the conversation, since nothing after it could be judged.
+    fn miss(&mut self, cx: &mut Context<'_>, overdue: Expectation) {
+        if overdue.clause == SERVED && self.fail_silently(cx) {
+            return;
+        }
+        let exception = match overdue.clause {
+            ENDS => self.lost_message(cx),
+            _ => None,
+        };
+        let found = format!("{}{}", overdue.text, self.circumstances(cx));
+        self.verdict.fail_unless(exception, overdue.clause, found);
+        self.abandon(cx);
+    }
+
+    fn expected_changes(&self) -> impl Iterator<Item = Expectation> {
+        let waiting = self.legs.iter().filter(|leg| leg.phone.is_up() && !leg.phone.is_stable());
+        // The manual lets a caller's offers be refused while a flow calls a target.
+        let within = if self.route.is_some() || self.transfer.is_some() { 40 } else { 10 };
+        waiting.map(move |leg| Expectation {
+            clause: REQUESTS,
+            text: format!("{} can't complete its change {:?}", leg.role, leg.phone.wanted()),
+            within: Duration::from_secs(within),
+        })
+    }
+
+    /// The words by which the signatures of known failures tell conversations apart.
+    fn circumstances(&self, cx: &Context<'_>) -> String {
+        let words = [
+            (self.is_transferred || self.has(Feature::Placed), "joined"),
+            (self.transfer.is_some(), "transferring"),
+            (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
+            (self.verdict.features.has(Feature::Forward), "forwarded"),
+            (self.verdict.features.has(Feature::Recode), "recoded"),
+            (self.verdict.features.has(Feature::Hold), "held"),
+            (cx.hosts.has(Feature::Direct), "direct"),
+            (cx.hosts.has(Feature::OneChannel), "one-channel"),
+            (cx.operator.may_have_applied(&[Feature::Delete], self.began), "trunk-deleted"),
+            (self.verdict.disturbed_at.is_some(), "disturbed"),
+            (self.uses_fixed_home(cx), "fixed-home"),
+        ];
+        let words: Vec<&str> =
+            words.into_iter().filter(|(applies, _)| *applies).map(|(_, word)| word).collect();
+        format!(" [{}]", words.join(" "))
+    }
+
+    fn uses_fixed_home(&self, cx: &Context<'_>) -> bool {
+        let next_hops = self
+            .legs
+            .iter()
+            .map(|leg| cx.devices[leg.phone.device].dialogs[leg.phone.dialog].next_hop().ip());
+        self.verdict.features.has(Feature::FixedHome)
+            || next_hops.map(crate::deployment::primary).any(|address| node_at(address).is_some())
+    }
+
+    fn has(&self, feature: Feature) -> bool {
+        self.script.features.has(feature)
+    }
+
+    /// Records that a feature has taken effect.
+    fn note(&mut self, feature: Feature) {
+        self.verdict.features.0.insert(feature);
+    }
+
+    const fn number(&self, party: Party, route: usize) -> Number {
+        Number::new(self.script.id, party, route)
+    }
+}

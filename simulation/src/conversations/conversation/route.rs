@@ -1,0 +1,289 @@
+//! A caller's way through look-ups, menus, bots, queues and hunting to a person. I-51 and I-70.
+
+use std::time::Duration;
+
+use machine::Instant;
+
+use super::legs::Role;
+use super::{Context, Conversation, Phase};
+use crate::conversations::numbers::Party;
+use crate::conversations::oracle::{Expectation, MENU, MENU_KEY, SERVED};
+use crate::conversations::parties::Device;
+use crate::conversations::resources::{MENU_PART, RING, WAIT_MAX};
+use crate::conversations::script::{Feature, Features};
+use crate::conversations::tone::Tone;
+use crate::fault::Kind;
+use crate::invariants::Exception;
+use crate::services::Service;
+
+/// The progress along one route, as its parties observe it.
+pub(super) struct Route {
+    pub index: usize,
+    pub features: Features,
+    pub began: Instant,
+    /// When a target of it was last called.
+    pub offered: Option<Instant>,
+    /// Whether the prompts of an earlier route may still be heard.
+    pub follows_flow: bool,
+    /// The stages so far, each with its start.
+    stages: Vec<(Stage, Instant)>,
+    /// The furthest position in the menu.
+    position: Duration,
+    key_at: Instant,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    Start,
+    Menu,
+    Bot,
+    /// In a queue, or at the targets before the person.
+    Hunt,
+    /// The person's telephone rings.
+    Ringing,
+}
+
+impl Route {
+    pub fn new(now: Instant, index: usize, features: &Features) -> Route {
+        Route {
+            index,
+            features: features.clone(),
+            began: now,
+            offered: None,
+            follows_flow: false,
+            stages: vec![(Stage::Start, now)],
+            position: Duration::ZERO,
+            key_at: now + MENU_PART * 4,
+        }
+    }
+
+    pub fn has_flow(&self) -> bool {
+        self.features.has_any(&Feature::OF_FLOWS)
+    }
+
+    pub fn has_queue(&self) -> bool {
+        self.features.has_any(&[Feature::Queue, Feature::Overflow])
+    }
+
+    /// The present stage, and its start.
+    pub fn stage(&self) -> (Stage, Instant) {
+        *self.stages.last().expect("it begins with one")
+    }
+
+    pub fn enter(&mut self, now: Instant, stage: Stage) {
+        if stage > self.stage().0 {
+            self.stages.push((stage, now));
+        }
+    }
+
+    /// A target is called. Returns its final response, or 180 if it rings unanswered.
+    pub fn offer(&mut self, now: Instant, party: Party) -> u16 {
+        self.offered = Some(now);
+        self.enter(now, Stage::Hunt);
+        let (stage, since) = self.stage();
+        let is_engaged = self.features.has(Feature::Queue) && stage == Stage::Hunt && now < since + ENGAGED;
+        match party {
+            Party::Absent => 180,
+            Party::Moved => 302,
+            Party::Broken => 503,
+            Party::Busy | Party::Forbidden | Party::Customer => 486,
+            Party::Staff | Party::External if is_engaged || self.features.has(Feature::Busy) => 486,
+            Party::Staff | Party::External => {
+                self.enter(now, Stage::Ringing);
+                200
+            }
+        }
+    }
+
+    /// The caller hears 20 ms of a part of the menu. Returns how far at least the menu has gone back.
+    fn hear_menu(&mut self, now: Instant, part: u8) -> Duration {
+        self.enter(now, Stage::Menu);
+        let start = MENU_PART * u32::from(part);
+        if part == 3 && self.position <= start {
+            self.key_at = now;
+        }
+        let reached = (self.position.max(start) + Duration::from_millis(20)).min(start + MENU_PART);
+        self.position = self.position.max(reached);
+        self.position - reached
+    }
+
+    /// The longest time of the present stage.
+    fn stage_max(&self) -> Duration {
+        let has = |feature| self.features.has(feature);
+        let second = Duration::from_secs(1);
+        match self.stage().0 {
+            // A placed call's first party rings. A look-up and the connection to a bot may time out.
+            Stage::Start => second * 8,
+            Stage::Menu => MENU_PART * 4 + KEY_AGAIN + second * 4,
+            Stage::Bot => BOT_TALKS + second * 3,
+            Stage::Hunt if has(Feature::Overflow) => WAIT_MAX + second * 2,
+            Stage::Hunt if has(Feature::Absent) => RING + second * 2,
+            Stage::Hunt => ENGAGED + second * 3,
+            Stage::Ringing => second * 4,
+        }
+    }
+
+    /// The events that its call has had when the person answers.
+    fn events(&self) -> impl Iterator<Item = &'static str> {
+        let events = [
+            (Feature::LookupFails, "lookup-failed"),
+            (Feature::MissingPrompt, "prompt-missing"),
+            (Feature::BotFails, "stream-failed"),
+            (Feature::Overflow, "queue-overflow"),
+        ];
+        events.into_iter().filter(|(feature, _)| self.features.has(*feature)).map(|(_, event)| event)
+    }
+}
+
+impl Conversation {
+    /// Whether it may hold a channel of its trunk. A caller in a flow with a queue holds none until a target is called.
+    pub fn may_use_channel(&self, now: Instant) -> bool {
+        let is_waiting = self.route.as_ref().is_some_and(|route| {
+            route.has_queue()
+                && route.index == 0
+                && route.offered.is_none_or(|at| now.since(at) > RING + ENGAGED)
+        });
+        match self.phase {
+            Phase::Waiting => false,
+            Phase::Running => {
+                !is_waiting || self.legs.iter().any(|leg| !leg.phone.is_caller && leg.phone.is_live())
+            }
+            Phase::Ending(_) => true,
+            // The cluster may learn of the end only when a transaction times out.
+            Phase::Over(at) => {
+                now.since(at)
+                    < Duration::from_secs(if self.verdict.disturbed_at >= Some(at) { 40 } else { 1 })
+            }
+        }
+    }
+
+    /// The fewest and the most channels that it holds; `None` while that changes.
+    pub fn channels(&self, now: Instant) -> Option<(usize, usize)> {
+        match (self.phase, self.steady, self.partner) {
+            (Phase::Waiting | Phase::Over(_), ..) if !self.may_use_channel(now) => Some((0, 0)),
+            (Phase::Running, Some(_), Some(partner)) if self.deadlines.are_met() => {
+                let at_pbx = usize::from(self.legs[partner].phone.device == Device::Pbx);
+                // A forwarded leg takes a channel, and so does each side of a call to the trunk's own number.
+                let routes =
+                    self.script.routes().enumerate().filter(|(index, _)| self.reached.contains(index));
+                let others = routes.map(|(index, route)| match index {
+                    0 => {
+                        usize::from(route.has(Feature::Forward)) + 2 * usize::from(self.has(Feature::Placed))
+                    }
+                    _ => usize::from(route.has(Feature::Forward)),
+                });
+                Some((at_pbx, at_pbx + others.sum::<usize>()))
+            }
+            _ => None,
+        }
+    }
+
+    /// The route of the call, and that of its transfer.
+    pub(super) fn routes_mut(&mut self) -> impl Iterator<Item = &mut Route> {
+        self.route.iter_mut().chain(self.transfer.iter_mut().filter_map(|transfer| transfer.route.as_mut()))
+    }
+
+    /// Follows the route by what the customer hears, and lets the customer and the bot do their parts.
+    pub(super) fn follow_route(&mut self, cx: &mut Context<'_>, customer: usize, heard: Option<Tone>) {
+        let Some(route) = &mut self.route else { return };
+        let now = cx.now;
+        match heard {
+            _ if route.follows_flow && now < route.began + Duration::from_secs(1) => {}
+            Some(Tone::Menu(part)) if route.features.has(Feature::Menu) => {
+                let repeated = route.hear_menu(now, part);
+                if repeated > REPEATED_MAX && !route.follows_flow {
+                    let is_delayed = cx.conditions.had_fault(&[Kind::Delay], route.began, now);
+                    self.verdict.fail_unless(
+                        is_delayed.then_some(Exception::HarmedMessage),
+                        MENU,
+                        format!("the menu goes back to its part {part}"),
+                    );
+                }
+            }
+            Some(Tone::Music) if route.has_queue() && !route.follows_flow => route.enter(now, Stage::Hunt),
+            _ => {}
+        }
+        let (stage, since) = route.stage();
+        if route.features.has(Feature::Menu) && stage <= Stage::Menu && now >= route.key_at {
+            route.key_at = now + KEY_AGAIN;
+            let phone = &mut self.legs[customer].phone;
+            phone.press(&mut cx.devices[phone.device], MENU_KEY);
+        }
+        for bot in self.streams.iter().filter(|stream| stream.is_bot() && stream.number.route == route.index)
+        {
+            match bot.peer.is_open() && (stage > Stage::Bot || now >= since + BOT_TALKS) {
+                true if route.features.has(Feature::BotFails) => bot.peer.fail(),
+                true => bot.peer.close(),
+                false => {}
+            }
+        }
+        let index = route.index;
+        if let Some(person) = self.speaker_of(heard, index) {
+            self.legs[customer].was_connected = true;
+            self.legs[person].was_connected = true;
+            self.reach(cx, person);
+        }
+    }
+
+    /// The leg of a route's person, if it is up and sends this tone.
+    pub(super) fn speaker_of(&self, tone: Option<Tone>, route: usize) -> Option<usize> {
+        self.legs.iter().rposition(|leg| {
+            leg.role == Role::Staff(route) && leg.phone.is_up() && Some(leg.phone.tone) == tone
+        })
+    }
+
+    /// The next stage of the newest route.
+    pub(super) fn expected_progress(&self, cx: &Context<'_>) -> Option<Expectation> {
+        let route =
+            self.transfer.as_ref().and_then(|transfer| transfer.route.as_ref()).or(self.route.as_ref())?;
+        let (stage, since) = route.stage();
+        let is_channel_taken = cx.channel_taken.is_some_and(|at| cx.now.since(at) < Duration::from_secs(1));
+        // A customer that holds hears nothing, and a stream that hangs is given up after its third ping.
+        let is_suspended = self.customer().is_some_and(|customer| self.legs[customer].phone.is_holding)
+            || route.features.has(Feature::Queue) && (is_channel_taken || cx.is_restricted(since))
+            || stage == Stage::Bot && cx.conditions.had_outage(Some(Service::Streams), since, cx.now);
+        let within = if is_suspended { SUSPENDED_MAX } else { route.stage_max() };
+        let text = format!("route {} ({}) stays at {stage:?}", route.index, route.features);
+        Some(Expectation { clause: SERVED, text, within })
+    }
+
+    fn reach(&mut self, cx: &Context<'_>, person: usize) {
+        let route = self.route.take().expect("a route has led here");
+        self.partner = Some(person);
+        self.reached.push(route.index);
+        self.events.extend(route.events());
+        let features = route.features.0.iter().filter(|feature| **feature != Feature::Long);
+        self.verdict.features.0.extend(features);
+        let has_passed = |stage| route.stages.iter().any(|(passed, _)| *passed == stage);
+        let (skipped, exception) =
+            if route.features.has_any(&[Feature::Bot, Feature::BotFails]) && !has_passed(Stage::Bot) {
+                (
+                    "bot",
+                    cx.conditions
+                        .had_outage(Some(Service::Streams), route.began, cx.now)
+                        .then_some(Exception::ServiceOutage),
+                )
+            } else if route.features.has(Feature::Menu)
+                && !has_passed(Stage::Menu)
+                && !self.verdict.features.has(Feature::Hold)
+            {
+                ("menu", self.verdict.if_disturbed(route.began, Exception::AudioGap))
+            } else {
+                return;
+            };
+        self.verdict.fail_unless(
+            exception,
+            SERVED,
+            format!("the caller has not heard the {skipped}{}", self.circumstances(cx)),
+        );
+    }
+}
+
+/// The time for which a queue's agent is busy at first.
+const ENGAGED: Duration = Duration::from_secs(2);
+const BOT_TALKS: Duration = Duration::from_secs(4);
+const KEY_AGAIN: Duration = Duration::from_secs(2);
+/// A takeover repeats a second of a prompt, and what was played while its position was being committed.
+const REPEATED_MAX: Duration = Duration::from_secs(2);
+/// Longer than the other conversations of a tenant keep its channel.
+const SUSPENDED_MAX: Duration = Duration::from_secs(300);

@@ -1,0 +1,224 @@
+//! Conversations with independently drawn features, real audio and real API requests, and the oracle that judges them.
+//!
+//! `script` is their part of a plan. `parties` act and observe, `oracle` judges, and a `conversation` joins both.
+
+mod conditions;
+mod conversation;
+mod numbers;
+mod operator;
+mod oracle;
+mod parties;
+mod resources;
+mod script;
+mod tenant;
+mod tone;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cluster::{APPLY_VERSION, CdrFilter, State};
+use env::Clock as _;
+use machine::{Instant, WallTime};
+
+pub(crate) use numbers::conversation_of;
+pub use script::{Feature, Features, Outage, Script, Step, TenantScript};
+pub(crate) use script::{draw, part_count, retain_parts};
+
+use crate::deployment::{self, Deployment};
+use crate::fault::Effects;
+use crate::invariants::{Exception, Oracle};
+use crate::members::Members;
+use crate::network::Hop;
+use crate::plan::Plan;
+use crate::services::Service;
+use crate::world::World;
+use conditions::Conditions;
+use parties::{Hosts, Stream};
+use tenant::Tenant;
+
+/// All conversations of a world.
+pub struct Conversations {
+    tenants: Vec<Tenant>,
+    conditions: Conditions,
+    deployment: Deployment,
+    /// Whether all nodes run the present program. Older ones lack most features.
+    is_upgraded: bool,
+    audio_at: Instant,
+    check_at: Instant,
+}
+
+/// A conversation that was played.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Played {
+    /// Its number in traces and reports.
+    pub number: u32,
+    /// The features that took effect in it.
+    pub features: Features,
+    /// Whether a fault met it.
+    pub is_disturbed: bool,
+}
+
+/// The world at one moment.
+struct Tick<'a> {
+    now: Instant,
+    wall: WallTime,
+    members: &'a Members,
+    conditions: &'a Conditions,
+    effects: &'a Effects,
+    has_stir: bool,
+}
+
+impl Conversations {
+    /// Starts the devices of a plan's tenants.
+    pub fn new(plan: &Plan, world: &World) -> Conversations {
+        let mut tenants = Vec::new();
+        for (index, script) in plan.tenants.iter().enumerate() {
+            let hosts = Hosts { index, script: script.clone() };
+            resources::publish(&hosts, &world.services);
+            tenants.push(Tenant::new(hosts, &world.peers().network, plan.deployment.stir));
+        }
+        if plan.deployment.stir {
+            for (address, body) in deployment::stir::files().into_iter().chain(deployment::stir::pages()) {
+                world.services.put_page(&address, &body);
+            }
+        }
+        Conversations {
+            tenants,
+            conditions: Conditions::new(plan),
+            deployment: plan.deployment,
+            is_upgraded: false,
+            audio_at: Instant::ZERO,
+            check_at: Instant::ZERO,
+        }
+    }
+
+    /// Whether all have ended, or none can begin.
+    pub fn are_over(&self) -> bool {
+        !self.is_upgraded || self.tenants.iter().all(Tenant::is_over)
+    }
+
+    /// Does what is due. It must be called every few milliseconds.
+    pub fn poll(&mut self, world: &World, members: &Members) {
+        let now = world.clock.now();
+        if self.tenants.is_empty() {
+            return;
+        }
+        let is_audio_due = is_due(&mut self.audio_at, now, Duration::from_millis(20));
+        if is_audio_due {
+            self.conditions.observe(now, members);
+            for service in [Service::Storage, Service::Streams, Service::Lookups] {
+                world.services.set_health(service, self.conditions.health(Some(service), now));
+            }
+        }
+        if !self.is_upgraded {
+            self.is_upgraded =
+                members.alive().iter().any(|node| node.cluster().read(State::apply_version) == APPLY_VERSION);
+            return;
+        }
+        while let Some(stream) = world.services.accept_stream().map(Stream::new) {
+            let mut all = self.tenants.iter_mut().flat_map(|tenant| &mut tenant.conversations);
+            all.find(|conversation| conversation.id() == stream.number.conversation)
+                .expect("its URL names one")
+                .add_stream(stream);
+        }
+        let is_check_due = is_due(&mut self.check_at, now, Duration::from_millis(100));
+        let tick = Tick::new(world, members, &self.conditions, self.deployment);
+        for tenant in &mut self.tenants {
+            tenant.poll(&tick);
+            if is_audio_due {
+                tenant.exchange_audio(&tick);
+            }
+            if is_check_due {
+                tenant.check(&tick);
+            }
+        }
+    }
+
+    /// Ends those that are not over, which is a violation. None begins after this.
+    pub fn close(&mut self, world: &World, members: &Members) {
+        if !self.is_upgraded {
+            self.tenants.clear();
+        }
+        let tick = Tick::new(world, members, &self.conditions, self.deployment);
+        for tenant in &mut self.tenants {
+            tenant.abandon(&tick);
+        }
+    }
+
+    /// Judges the records and recordings once the world is quiet, and reports all violations and exceptions.
+    pub fn judge(&mut self, world: &World, members: &Members, oracle: &Oracle) -> Vec<Played> {
+        if self.tenants.is_empty() {
+            return Vec::new();
+        }
+        let written = members
+            .alive()
+            .into_iter()
+            .flat_map(|node| node.cluster().cdrs(&CdrFilter::default()).unwrap_or_default());
+        let records: BTreeMap<_, _> = written.map(|record| (record["seq"].as_u64(), record)).collect();
+        let records: Vec<_> = records.into_values().collect();
+        let files = world.services.recordings();
+        let tick = Tick::new(world, members, &self.conditions, self.deployment);
+        for tenant in &mut self.tenants {
+            tenant.judge_records(&tick, &records, &files);
+        }
+        let Deployment { kernel_relay, stir, .. } = self.deployment;
+        let of_world = [(kernel_relay, Feature::Kernel), (stir, Feature::Stir)];
+        let mut played = Vec::new();
+        for conversation in self.tenants.iter().flat_map(|tenant| &tenant.conversations) {
+            let (number, verdict) = (conversation.call_number(), &conversation.verdict);
+            for exception in &verdict.exceptions {
+                world.effects.except(number, *exception);
+            }
+            // A call with a corrupted message is counted as an exception, and only has to end.
+            if !world.effects.is_forged(number) {
+                for (at, clause, found) in &verdict.violations {
+                    world.effects.except(number, Exception::Violation);
+                    oracle.found(*at, clause, format!("call #{number}: {found}"));
+                }
+            }
+            let mut features = verdict.features.clone();
+            features.0.extend(of_world.iter().filter(|(is_on, _)| *is_on).map(|(_, feature)| feature));
+            played.push(Played { number, features, is_disturbed: verdict.disturbed_at.is_some() });
+        }
+        played
+    }
+}
+
+impl<'a> Tick<'a> {
+    fn new(
+        world: &'a World,
+        members: &'a Members,
+        conditions: &'a Conditions,
+        deployment: Deployment,
+    ) -> Tick<'a> {
+        Tick {
+            now: world.clock.now(),
+            wall: world.clock.wall(),
+            members,
+            conditions,
+            effects: &world.effects,
+            has_stir: deployment.stir,
+        }
+    }
+}
+
+/// Whether a tenant, trunk or gateway belongs to conversations.
+pub(crate) fn is_name(name: &str) -> bool {
+    name.starts_with(NAME)
+}
+
+/// Whether a message is from or for a party of conversations.
+pub(crate) fn is_party(hop: Hop) -> bool {
+    [hop.from, hop.to].iter().any(|address| deployment::host_of(address.ip()).is_some())
+}
+
+/// Whether a periodic task is due. If so, it is scheduled again at a fixed rate.
+fn is_due(next: &mut Instant, now: Instant, interval: Duration) -> bool {
+    let is_due = now >= *next;
+    if is_due {
+        *next = (*next + interval).max(now);
+    }
+    is_due
+}
+
+const NAME: &str = "tenant";

@@ -1,0 +1,84 @@
+//! Deadlines for what must happen soon. They run only in calm.
+
+use std::time::Duration;
+
+use machine::Instant;
+
+/// Something that does not hold now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Expectation {
+    pub clause: &'static str,
+    /// What is wrong if it stays so. With another text, the time begins again.
+    pub text: String,
+    pub within: Duration,
+}
+
+/// The expectations that are not met.
+#[derive(Default)]
+pub(crate) struct Deadlines {
+    /// Each with the start of its time.
+    open: Vec<(Expectation, Instant)>,
+    is_recovering: bool,
+}
+
+impl Deadlines {
+    /// Takes all that does not hold now. Returns what is overdue.
+    pub fn update(&mut self, now: Instant, is_calm: bool, unmet: Vec<Expectation>) -> Option<&Expectation> {
+        let start = |new: &Expectation| match self.open.iter().find(|(known, _)| known == new) {
+            Some((_, since)) if is_calm => *since,
+            _ => now,
+        };
+        self.open = unmet.into_iter().map(|new| (new.clone(), start(&new))).collect();
+        self.is_recovering &= !is_calm || !self.open.is_empty();
+        let extension = if self.is_recovering { TRANSACTION } else { Duration::ZERO };
+        self.open
+            .iter()
+            .find(|(open, since)| now.since(*since) > open.within + extension)
+            .map(|(open, _)| open)
+    }
+
+    /// A fault has met a SIP transaction. Until all is well again, each deadline allows for its timeout.
+    pub const fn extend(&mut self) {
+        self.is_recovering = true;
+    }
+
+    pub const fn is_recovering(&self) -> bool {
+        self.is_recovering
+    }
+
+    pub const fn are_met(&self) -> bool {
+        self.open.is_empty()
+    }
+}
+
+/// 64·T1, and a retry after it.
+const TRANSACTION: Duration = Duration::from_secs(36);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The second at which an expectation of 2 s is overdue.
+    fn overdue_at(deadlines: &mut Deadlines, calm_from: u64) -> Option<u64> {
+        let unmet = vec![Expectation { clause: "", text: String::new(), within: Duration::from_secs(2) }];
+        (0..100).find(|second| {
+            let now = Instant::ZERO + Duration::from_secs(*second);
+            deadlines.update(now, *second >= calm_from, unmet.clone()).is_some()
+        })
+    }
+
+    #[test]
+    fn time_counts_from_the_end_of_a_fault() {
+        assert_eq!(overdue_at(&mut Deadlines::default(), 0), Some(3));
+        assert_eq!(overdue_at(&mut Deadlines::default(), 11), Some(13));
+    }
+
+    #[test]
+    fn an_extension_ends_once_all_is_well_in_calm() {
+        let mut deadlines = Deadlines::default();
+        deadlines.extend();
+        assert_eq!(overdue_at(&mut deadlines, 0), Some(39));
+        deadlines.update(Instant::ZERO, true, Vec::new());
+        assert_eq!(overdue_at(&mut deadlines, 0), Some(3));
+    }
+}

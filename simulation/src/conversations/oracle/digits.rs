@@ -1,0 +1,93 @@
+//! I-67: a digit arrives once, in its receiver's mode. Each press of a conversation has a key of its own.
+
+use std::time::Duration;
+
+use machine::Instant;
+
+use super::{DIGITS, Verdict};
+use crate::conversations::parties::DigitMode;
+use crate::invariants::Exception;
+
+/// A party of a conversation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Endpoint {
+    /// A telephone, by the index of its leg.
+    Leg(usize),
+    /// A bot, by the index of its stream.
+    Bot(usize),
+}
+
+/// The digits of a conversation.
+#[derive(Default)]
+pub(crate) struct Digits(Vec<Press>);
+
+struct Press {
+    key: char,
+    at: Instant,
+    /// Who must receive it and how, until that is checked.
+    receiver: Option<(Endpoint, DigitMode)>,
+    description: String,
+    arrivals: Vec<(Endpoint, DigitMode)>,
+}
+
+impl Digits {
+    /// Records a press, and returns its key; `None` when all are used.
+    pub fn press(
+        &mut self,
+        now: Instant,
+        receiver: Option<(Endpoint, DigitMode)>,
+        description: String,
+    ) -> Option<char> {
+        let key = KEYS.chars().nth(self.0.len())?;
+        self.0.push(Press { key, at: now, receiver, description, arrivals: Vec::new() });
+        Some(key)
+    }
+
+    /// The order to send this key was refused.
+    pub fn withdraw(&mut self, key: char) {
+        for press in self.0.iter_mut().filter(|press| press.key == key) {
+            press.receiver = None;
+        }
+    }
+
+    pub fn receive(&mut self, endpoint: Endpoint, (key, mode): (char, DigitMode), verdict: &mut Verdict) {
+        let (since, found) = match self.0.iter_mut().find(|press| press.key == key) {
+            None if [MENU_KEY, SECRET_KEY].contains(&key) => return,
+            None => (verdict.now, format!("{key} arrives, which nobody has pressed")),
+            Some(press) => {
+                let is_repeated = press.arrivals.iter().any(|(earlier, _)| *earlier == endpoint);
+                press.arrivals.push((endpoint, mode));
+                if !is_repeated {
+                    return;
+                }
+                (press.at, format!("{} arrives twice", press.description))
+            }
+        };
+        verdict.fail_unless(verdict.if_disturbed(since, Exception::DigitInFault), DIGITS, found);
+    }
+
+    /// Checks the presses whose time is over. A digit is owed only while its two parties stay connected.
+    pub fn check(&mut self, connected_since: Option<Instant>, verdict: &mut Verdict) {
+        let now = verdict.now;
+        for press in self.0.iter_mut().filter(|press| now >= press.at + TRAVELS) {
+            let Some(receiver) = press.receiver.take() else { continue };
+            if connected_since.is_none_or(|since| since > press.at) || press.arrivals.contains(&receiver) {
+                continue;
+            }
+            let found =
+                format!("{} does not arrive as {:?}: {:?}", press.description, receiver.1, press.arrivals);
+            verdict.fail_unless(verdict.if_disturbed(press.at, Exception::DigitInFault), DIGITS, found);
+        }
+    }
+
+    pub fn are_checked(&self) -> bool {
+        self.0.iter().all(|press| press.receiver.is_none())
+    }
+}
+
+/// The key that a caller repeats until it has left a menu.
+pub(crate) const MENU_KEY: char = '1';
+/// The key that is pressed only while the recordings are paused.
+pub(crate) const SECRET_KEY: char = '9';
+const KEYS: &str = "2#5*0347A68";
+const TRAVELS: Duration = Duration::from_millis(1_200);

@@ -1,0 +1,70 @@
+//! Judges what the parties of a conversation experience, and what its records say. Nothing here reads a node's state.
+
+mod copies;
+mod deadlines;
+mod digits;
+mod prices;
+
+use std::collections::BTreeSet;
+
+use machine::Instant;
+
+pub(super) use copies::{Copies, Copy, CopyKind};
+pub(super) use deadlines::{Deadlines, Expectation};
+pub(super) use digits::{Digits, Endpoint, MENU_KEY, SECRET_KEY};
+pub(super) use prices::{CarrierLeg, Rate, judge_prices, millionths};
+
+use super::script::Features;
+use crate::invariants::Exception;
+
+/// The result of one conversation so far.
+#[derive(Default)]
+pub(crate) struct Verdict {
+    /// Each violation with its time and its invariant.
+    pub violations: Vec<(Instant, &'static str, String)>,
+    pub exceptions: BTreeSet<Exception>,
+    /// The features that have taken effect.
+    pub features: Features,
+    /// The last moment at which a fault, or the recovery from one, affected the conversation.
+    pub disturbed_at: Option<Instant>,
+    /// The time of the present step.
+    pub now: Instant,
+}
+
+impl Verdict {
+    pub fn fail(&mut self, clause: &'static str, found: String) {
+        if self.violations.iter().all(|(_, _, known)| *known != found) {
+            self.violations.push((self.now, clause, found));
+        }
+    }
+
+    /// Counts the exception if there is one, and otherwise a violation.
+    pub fn fail_unless(&mut self, exception: Option<Exception>, clause: &'static str, found: String) {
+        match exception {
+            Some(exception) => _ = self.exceptions.insert(exception),
+            None => self.fail(clause, found),
+        }
+    }
+
+    /// The exception, if the conversation was disturbed at or after a time.
+    pub fn if_disturbed(&self, since: Instant, exception: Exception) -> Option<Exception> {
+        (self.disturbed_at >= Some(since)).then_some(exception)
+    }
+}
+
+pub(super) const SURVIVES: &str = "I-8 a conversation ends as its parties decide";
+pub(super) const ENDS: &str = "I-44 no leg outlasts its conversation";
+pub(super) const BALANCE: &str = "I-50 a tenant's balance and cap agree with its records";
+pub(super) const MENU: &str = "I-51 a caller in a menu goes on where it was";
+pub(super) const RULES: &str = "I-58 each new leg obeys its payer's present rules";
+pub(super) const TRANSFER: &str = "I-61 a transfer is done or undone, once";
+pub(super) const CHANNELS: &str = "I-62 a transfer leaves exact channels and records";
+pub(super) const RECORDER: &str = "I-64 a call has one recording dialog";
+pub(super) const AUDIO: &str = "I-66 each party receives its partner's audio and no other";
+pub(super) const DIGITS: &str = "I-67 a digit arrives once";
+pub(super) const RECORDED: &str = "I-68 a recording has the conversation";
+pub(super) const PAUSED: &str = "I-69 no copy has anything of a pause";
+pub(super) const SERVED: &str = "I-70 a caller does not wait while a target is free";
+pub(super) const PRICED: &str = "I-71 each carrier leg has one price";
+pub(super) const EVENTS: &str = "I-72 a record has the events of its call";
+pub(super) const REQUESTS: &str = "I-73 a valid request is carried out";

@@ -1,0 +1,47 @@
+//! A client of the HTTP API.
+
+use std::time::Duration;
+
+use env::BoxFuture;
+use futures::FutureExt as _;
+use machine::Instant;
+
+use crate::api::{Request, Response};
+use crate::members::Members;
+
+/// A request that is repeated, at one node after another, until it has a definite response.
+pub(crate) struct ApiCall {
+    request: Request,
+    attempt: Option<BoxFuture<'static, Option<Response>>>,
+    turn: usize,
+    next: Instant,
+}
+
+impl ApiCall {
+    /// `turn` selects the first node.
+    pub const fn new(request: Request, turn: usize) -> ApiCall {
+        ApiCall { request, attempt: None, turn, next: Instant::ZERO }
+    }
+
+    pub fn poll(&mut self, now: Instant, members: &Members) -> Option<Response> {
+        if self.attempt.is_none() && now >= self.next {
+            // A load balancer would ask /readyz.
+            let mut nodes = members.up();
+            nodes.retain(|node| members.handle(*node).is_some_and(node::NodeHandle::is_ready));
+            let api = members.api(nodes[self.turn.checked_rem(nodes.len())?])?;
+            self.attempt = Some(api.send(self.request.clone()));
+        }
+        let response = self.attempt.as_mut()?.now_or_never()?;
+        self.attempt = None;
+        self.turn += 1;
+        self.next = now + RETRY;
+        response.filter(|response| response.status != 503)
+    }
+}
+
+/// A request with the operator's token.
+pub(crate) fn request(method: &'static str, path: impl Into<String>, body: impl ToString) -> Request {
+    Request { method, path: path.into(), token: None, idempotency_key: None, body: body.to_string() }
+}
+
+const RETRY: Duration = Duration::from_millis(300);

@@ -1,0 +1,91 @@
+//! A SIPREC recorder (RFC 7866).
+
+use machine::Instant;
+
+use super::voice::Receiver;
+use crate::agent::{Agent, Audio, Message};
+use crate::conversations::numbers::Number;
+
+/// The recording sessions of one tenant.
+#[derive(Default)]
+pub(crate) struct Recorder {
+    pub sessions: Vec<Session>,
+}
+
+/// One dialog with two streams.
+pub(crate) struct Session {
+    /// The conversation that its metadata names.
+    pub conversation: Option<u8>,
+    /// The id of the recorded call, with which a node's tags begin.
+    pub call: String,
+    pub is_acknowledged: bool,
+    pub is_ended: bool,
+    pub tracks: [Receiver; 2],
+    dialog: usize,
+    ports: [Audio; 2],
+}
+
+impl Recorder {
+    /// Responds to the requests that have arrived: with 503 while it fails.
+    pub fn respond(&mut self, agent: &mut Agent, is_failing: bool) {
+        for dialog in 0..agent.dialogs.len() {
+            while let Some(request) = agent.dialogs[dialog].take() {
+                let is_new = self.sessions.iter().all(|session| session.dialog != dialog);
+                if is_new && request.name() == "INVITE" && !request.has_to_tag() && !is_failing {
+                    self.sessions.push(Session::new(agent, dialog, &request));
+                }
+                match (request.name(), self.sessions.iter_mut().find(|session| session.dialog == dialog)) {
+                    _ if request.status().is_some() => {}
+                    ("ACK", Some(session)) => session.is_acknowledged = true,
+                    ("ACK", None) => {}
+                    ("BYE", Some(session)) => {
+                        session.is_ended = true;
+                        agent.respond(dialog, 200);
+                    }
+                    _ if is_failing => agent.respond(dialog, 503),
+                    (_, Some(session)) => session.accept(agent, &request),
+                    (_, None) => agent.respond(dialog, 481),
+                }
+            }
+        }
+    }
+
+    pub fn receive_audio(&mut self, now: Instant) {
+        for session in &mut self.sessions {
+            for (track, port) in session.tracks.iter_mut().zip(&mut session.ports) {
+                track.receive(now, port);
+            }
+        }
+    }
+}
+
+impl Session {
+    fn new(agent: &mut Agent, dialog: usize, invite: &Message) -> Session {
+        let tag = invite.header("From").split_once(";tag=").unwrap_or_default().1;
+        let open = |()| {
+            let mut port = agent.open_audio();
+            port.describe("8 0 101");
+            port
+        };
+        Session {
+            conversation: Number::find(invite.text()).map(|number| number.conversation),
+            call: tag.chars().take(16).collect(),
+            is_acknowledged: false,
+            is_ended: false,
+            tracks: Default::default(),
+            dialog,
+            ports: [(); 2].map(open),
+        }
+    }
+
+    fn accept(&mut self, agent: &mut Agent, request: &Message) {
+        let mut response = agent.response(self.dialog, 200);
+        response.set_body("");
+        if !request.sdp_line("m=").is_empty() {
+            let stream = |port: &Audio| format!("m=audio {} RTP/AVP 8 0\na=recvonly\n", port.local().port());
+            let streams: String = self.ports.iter().map(stream).collect();
+            response.set_body(&agent.dialogs[self.dialog].audio.session(&streams));
+        }
+        agent.send(self.dialog, &response);
+    }
+}

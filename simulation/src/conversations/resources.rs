@@ -1,0 +1,309 @@
+//! The resource file of a tenant, as an operator would write it from the manual, and its prompts and web pages.
+
+use std::time::Duration;
+
+use super::numbers::{Number, Party};
+use super::oracle::Rate;
+use super::parties::{Device, Hosts, PASSWORD, codecs};
+use super::script::{Feature, Features};
+use super::tone::Tone;
+use crate::services::Services;
+
+/// The way from one of the tenant's numbers to a person.
+pub(super) struct Delivery<'a> {
+    hosts: &'a Hosts,
+    pub number: Number,
+    features: &'a Features,
+}
+
+impl<'a> Delivery<'a> {
+    /// Those of all conversations of a tenant.
+    pub fn all(hosts: &'a Hosts) -> impl Iterator<Item = Delivery<'a>> {
+        hosts.script.conversations.iter().flat_map(move |script| {
+            script
+                .routes()
+                .enumerate()
+                .map(move |(route, features)| Delivery::new(hosts, script.id, route, features))
+        })
+    }
+
+    pub const fn new(
+        hosts: &'a Hosts,
+        conversation: u8,
+        route: usize,
+        features: &'a Features,
+    ) -> Delivery<'a> {
+        Delivery { hosts, number: Number::new(conversation, Party::Staff, route), features }
+    }
+
+    /// The name of its flow, if it needs one.
+    pub fn flow(&self) -> Option<String> {
+        let has_flow = self.features.has_any(&Feature::OF_FLOWS);
+        has_flow.then(|| format!("flow{}-{}", self.number.conversation, self.number.route))
+    }
+
+    /// The number that a telephone dials for it.
+    pub fn dialled(&self) -> Number {
+        self.number_of(if self.features.has(Feature::External) { Party::External } else { Party::Staff })
+    }
+
+    /// The target that the API is given for it.
+    pub fn target(&self) -> String {
+        match self.flow() {
+            Some(flow) if self.lookup().is_none() => format!("flow:{flow}"),
+            _ => self.dialled().to_string(),
+        }
+    }
+
+    fn lookup(&self) -> Option<String> {
+        let has_lookup = self.features.has_any(&[Feature::Lookup, Feature::LookupFails]);
+        has_lookup.then(|| format!("https://crm.example.com/{}", self.number))
+    }
+
+    fn targets(&self) -> Vec<String> {
+        self.flow().map_or_else(|| self.hunt(), |flow| vec![format!("flow:{flow}")])
+    }
+
+    /// The person, behind the targets that don't take the call.
+    fn hunt(&self) -> Vec<String> {
+        let has = |feature| self.features.has(feature);
+        let mut targets = Vec::new();
+        if has(Feature::Schedule) {
+            targets.push(format!("{} outside {}", self.at_pbx(Party::Forbidden), self.hosts.name()));
+        }
+        if has(Feature::Failover) {
+            targets.push(self.at_pbx(Party::Broken));
+        }
+        if has(Feature::Absent) && !has(Feature::Overflow) {
+            targets.push(self.at_pbx(Party::Absent));
+        }
+        if has(Feature::Forward) {
+            targets.extend(
+                [Party::Forbidden, Party::External].map(|party| format!("number:{}", self.number_of(party))),
+            );
+        } else if has(Feature::Redirect) {
+            targets.push(self.at_pbx(Party::Moved));
+        } else if self.hosts.is_registered() {
+            targets.push("account:1".to_owned());
+        } else {
+            targets.push(self.at_pbx(Party::Staff));
+        }
+        targets
+    }
+
+    fn steps(&self) -> String {
+        let has = |feature| self.features.has(feature);
+        let mut steps = String::new();
+        if has(Feature::MissingPrompt) {
+            steps += "{ play = 'missing.wav' }, ";
+        }
+        if has(Feature::Menu) {
+            steps += "{ play = 'first.wav' }, { play = 'second.wav' }, { gather = { timeout = '60s', '1' = 'next' } }, ";
+        }
+        if has(Feature::Bot) || has(Feature::BotFails) {
+            steps += &format!("{{ connect = 'stream:wss://bot.example.com/{}' }}, ", self.number);
+        }
+        let hunt = self.hunt();
+        let queue = "queue = { music = 'music.wav', retry = '1s'";
+        let last = if has(Feature::Overflow) {
+            let agent = self.at_pbx(if has(Feature::Absent) { Party::Absent } else { Party::Busy });
+            format!(
+                "{queue}, targets = ['{agent}'], max_wait = '{}s', overflow = {hunt:?} }}",
+                WAIT_MAX.as_secs()
+            )
+        } else if has(Feature::Queue) {
+            format!("{queue}, targets = {hunt:?}, ring = '{}s' }}", RING.as_secs())
+        } else {
+            format!("connect = {{ targets = {hunt:?}, ring = '{}s' }}", RING.as_secs())
+        };
+        format!("[{steps}{{ {last} }}, {{ hangup = {{}} }}]")
+    }
+
+    fn toml(&self) -> String {
+        let lookup = self.lookup().map(|url| format!("lookup:{url}"));
+        let delivery: Vec<String> = lookup.into_iter().chain(self.targets()).collect();
+        let flow = self.flow().map(|flow| format!("[[flow]]\nname = '{flow}'\nsteps = {}\n", self.steps()));
+        let number = format!(
+            "[[number]]\ne164 = '{}'\ntrunk = '{}'\ndelivery = {delivery:?}\n",
+            self.number,
+            self.hosts.name()
+        );
+        number + &flow.unwrap_or_default()
+    }
+
+    const fn number_of(&self, party: Party) -> Number {
+        Number { party, ..self.number }
+    }
+
+    fn at_pbx(&self, party: Party) -> String {
+        self.hosts.uri(Device::Pbx, &self.number_of(party).to_string())
+    }
+}
+
+/// All resources of a tenant.
+pub(super) fn file(hosts: &Hosts, is_repriced: bool) -> String {
+    let name = hosts.name();
+    let mut text = format!(
+        "[[schedule]]\nname = '{name}'\ntenant = '{name}'\ntime_zone = 'UTC'\n[[tenant]]\nname = '{name}'\n"
+    );
+    if hosts.has(Feature::Prepaid) {
+        text += "credit = '0'\n";
+    }
+    if hosts.has(Feature::Cap) {
+        text += &format!("cap_per_day = '{}'\n", amount(CAP));
+    }
+    text += &tariff(hosts, is_repriced);
+    text += &trunk(hosts);
+    text += &gateway(hosts, [Device::Carrier, Device::BrokenCarrier], &[Party::Customer]);
+    text += &gateway(
+        hosts,
+        [Device::SecondCarrier, Device::BrokenSecondCarrier],
+        &[Party::External, Party::Forbidden],
+    );
+    text + &Delivery::all(hosts).map(|delivery| delivery.toml()).collect::<String>()
+}
+
+/// Publishes the prompts, and the answers of a tenant's look-ups.
+pub(super) fn publish(hosts: &Hosts, services: &Services) {
+    let menu = |first: u8| [first, first + 1].map(|part| Tone::Menu(part).samples(MENU_PART)).concat();
+    services.put_prompt("first.wav", menu(0));
+    services.put_prompt("second.wav", menu(2));
+    services.put_prompt("music.wav", Tone::Music.samples(Duration::from_secs(2)));
+    services.put_prompt("prompt.wav", Tone::Prompt.samples(Duration::from_millis(600)));
+    for delivery in Delivery::all(hosts).filter(|delivery| delivery.features.has(Feature::Lookup)) {
+        let answer = serde_json::json!({ "targets": delivery.targets() });
+        services.put_page(&delivery.lookup().expect("it has a look-up"), &answer.to_string());
+    }
+}
+
+/// The number that the trunk presents in place of a foreign one.
+pub(super) fn main_number(hosts: &Hosts) -> String {
+    format!("+3120555010{}", hosts.index)
+}
+
+/// Millionths as a decimal number.
+pub(super) fn amount(millionths: u64) -> String {
+    format!("{}.{:06}", millionths / 1_000_000, millionths % 1_000_000)
+}
+
+fn tariff(hosts: &Hosts, is_repriced: bool) -> String {
+    let rate = |prefix: &str, rate: Rate| {
+        let per_minute = amount(60 * Rate::per_second(is_repriced));
+        let is_incoming = rate == Rate::Incoming;
+        format!(
+            "{{ prefix = '{prefix}', incoming = {is_incoming}, setup = '{}', per_minute = '{per_minute}' }}",
+            amount(rate.setup())
+        )
+    };
+    let mut rates = vec!["{ prefix = '+31', per_minute = '0' }".to_owned()];
+    if hosts.has(Feature::TollFree) {
+        rates.push(rate("+31", Rate::Incoming));
+    }
+    for script in &hosts.script.conversations {
+        for party in [Party::Customer, Party::External] {
+            rates.push(rate(&Number::prefix(script.id, party), Rate::Outgoing));
+            rates.push(rate(&Number::new(script.id, party, 0).ported().to_string(), Rate::Ported));
+        }
+    }
+    format!(
+        "[[tariff]]\nname = '{}'\ncurrency = 'EUR'\nincrements = [1, 1]\nrates = [{}]\n",
+        hosts.name(),
+        rates.join(", ")
+    )
+}
+
+fn trunk(hosts: &Hosts) -> String {
+    let name = hosts.name();
+    let number = main_number(hosts);
+    let networks = [Device::Pbx, Device::SecondBinding].map(|device| hosts.address(device).ip().to_string());
+    let mut text = format!(
+        "[[number]]\ne164 = '{number}'\ntrunk = '{name}'\n\
+         [[trunk]]\nname = '{name}'\ntenant = '{name}'\ntariff = '{name}'\ndefault_caller_id = '{number}'\n\
+         access.networks = {networks:?}\nredirect = {{ follow = true, trusted = {networks:?} }}\n\
+         destinations.deny_prefixes = {:?}\nlimits.concurrent = {}\n",
+        prefixes(hosts, &[Party::Forbidden]),
+        if hosts.has(Feature::OneChannel) { 1 } else { 50 },
+    );
+    text += &party_settings(hosts.features(Device::Pbx));
+    let recorder = format!("recording.siprec = ['{}']", hosts.uri(Device::Recorder, ""));
+    let account = format!("account = [{{ username = '{name}', password = '{PASSWORD}' }}]");
+    let lines: [(&[Feature], &str); 8] = [
+        (&[Feature::Direct], "media.mode = 'direct'"),
+        (&[Feature::Digest], "access.auth = ['digest']"),
+        (&[Feature::Bindings], "access.bindings = 2"),
+        (&[Feature::Digest, Feature::Registered, Feature::Bindings], &account),
+        (&[Feature::File, Feature::Required], "recording.file = 'wav'"),
+        (&[Feature::Required], "recording.required = true"),
+        (&[Feature::Siprec], &recorder),
+        (&[Feature::PassRefer], "transfer.mode = 'pass'"),
+    ];
+    for (features, line) in lines {
+        if hosts.script.trunk.has_any(features) {
+            text += &format!("{line}\n");
+        }
+    }
+    text
+}
+
+fn gateway(hosts: &Hosts, [device, broken]: [Device; 2], parties: &[Party]) -> String {
+    let tenant = hosts.name();
+    let name = format!("{tenant}-carrier{}", device as usize);
+    let features = hosts.features(device);
+    let mut targets = vec![hosts.uri(device, "")];
+    if features.has(Feature::CarrierFailover) {
+        targets.insert(0, hosts.uri(broken, ""));
+    }
+    let mut prefixes = prefixes(hosts, parties);
+    let mut route = format!(
+        "[[route]]\nname = '{name}'\ntenant = '{tenant}'\nprefixes = {prefixes:?}\ngateways = ['{name}']\n"
+    );
+    if features.has(Feature::Portability) {
+        route += &format!("portability.servers = ['{}']\n", hosts.uri(Device::Portability, ""));
+    }
+    if device == Device::Carrier {
+        prefixes.push("112".to_owned());
+    }
+    let mode = if hosts.has(Feature::Direct) { "direct" } else { "anchored" };
+    format!(
+        "{route}[[gateway]]\nname = '{name}'\ntenant = '{tenant}'\ntargets = {targets:?}\nprefixes = {prefixes:?}\n\
+         outbound.number_parameters = ['npdi', 'rn']\nmedia.mode = '{mode}'\n{}",
+        party_settings(features)
+    )
+}
+
+fn party_settings(features: &Features) -> String {
+    let codecs: Vec<String> = codecs(features)
+        .iter()
+        .map(|codec| format!("{codec:?}").to_uppercase().replace("OPUS", "opus"))
+        .collect();
+    let mut text = format!(
+        "access.methods = ['INVITE', 'BYE', 'REGISTER', 'OPTIONS', 'UPDATE', 'INFO', 'REFER', 'NOTIFY']\nmedia.codecs = {codecs:?}\n"
+    );
+    for (feature, line) in [
+        (Feature::Info, "media.dtmf = 'info'\n"),
+        (Feature::Inband, "media.dtmf = 'inband'\n"),
+        (Feature::Srtp, "media.srtp = 'required'\n"),
+        (Feature::SessionTimer, "timers.session_expires = 90\n"),
+    ] {
+        if features.has(feature) {
+            text += line;
+        }
+    }
+    text
+}
+
+fn prefixes(hosts: &Hosts, parties: &[Party]) -> Vec<String> {
+    let scripts = hosts.script.conversations.iter();
+    scripts.flat_map(|script| parties.iter().map(|party| Number::prefix(script.id, *party))).collect()
+}
+
+/// The length of each of a menu's four tones.
+pub(super) const MENU_PART: Duration = Duration::from_millis(1_500);
+/// How long a flow lets a target ring.
+pub(super) const RING: Duration = Duration::from_secs(3);
+/// The wait after which a queue overflows.
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(4);
+/// The spending cap, in millionths.
+pub(super) const CAP: u64 = 3_500_000;
+/// What a prepaid tenant has paid, in millionths.
+pub(super) const PAYMENT: u64 = 100_000_000;

@@ -1,0 +1,186 @@
+//! Draws the tenants, conversations and outages of a plan that has its faults.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use machine::Rng;
+
+use super::feature::{Feature, Features, Scope};
+use super::{Outage, Script, Step, TenantScript};
+use crate::fault::{Fault, Who};
+use crate::plan::{self, FIRST, Plan};
+use crate::services::{Health, Service};
+use crate::variety::Homes;
+
+/// Adds them to the plan.
+pub(crate) fn draw(plan: &mut Plan) {
+    let mut generator = Generator { rng: Rng::from_u64(plan.seed ^ SALT), plan };
+    let enabled = generator.enabled();
+    let mut tenants = Vec::new();
+    let mut next_id = 0;
+    while next_id < CONVERSATIONS {
+        let end = CONVERSATIONS.min(next_id + 1 + generator.rng.below(3) as u8);
+        let mut tenant = generator.tenant(&enabled);
+        tenant.conversations = (next_id..end).map(|id| generator.conversation(id, &enabled)).collect();
+        if tenant.trunk.has(Feature::OneChannel) && enabled.has(Feature::Queue) {
+            generator.share_queue(&mut tenant.conversations);
+        }
+        tenants.push(tenant);
+        next_id = end;
+    }
+    let outages = generator.outages(&enabled);
+    plan.tenants = tenants;
+    plan.outages = outages;
+}
+
+struct Generator<'a> {
+    rng: Rng,
+    plan: &'a Plan,
+}
+
+impl Generator<'_> {
+    /// The features of this world. Switching some off lets the others meet without them.
+    fn enabled(&mut self) -> Features {
+        let deployment = self.plan.deployment;
+        let off_percent = self.rng.below(40);
+        let enabled = Feature::all().filter(|feature| {
+            let is_available = match feature {
+                Feature::Tcp => deployment.tcp,
+                Feature::Tls | Feature::Srtp => deployment.tls,
+                Feature::Ipv6 => deployment.ipv6,
+                Feature::SecondInterface => deployment.second_interface,
+                Feature::Nat => deployment.nat,
+                _ => true,
+            };
+            self.rng.below(100) >= off_percent && is_available
+        });
+        Features(enabled.collect())
+    }
+
+    fn tenant(&mut self, enabled: &Features) -> TenantScript {
+        let scopes = [Scope::Trunk, Scope::Gateway, Scope::Gateway];
+        let mut parties = scopes.map(|scope| enabled.draw(&mut self.rng, &[Scope::Party, scope]));
+        if parties[0].has(Feature::Direct) {
+            for party in &mut parties {
+                party.0.retain(|feature| !feature.needs_relay());
+            }
+        }
+        let [trunk, carrier, second_carrier] = parties;
+        TenantScript { trunk, carrier, second_carrier, conversations: Vec::new() }
+    }
+
+    fn conversation(&mut self, id: u8, enabled: &Features) -> Script {
+        // Some are established when the first fault begins, and some begin after the last.
+        let at = match self.rng.below(3) {
+            0 => FIRST - self.millis(1_500),
+            _ => FIRST + self.millis(self.plan.calm.since(FIRST).as_millis() as u64 + 6_000),
+        };
+        let mut script = Script {
+            id,
+            at,
+            servers: [self.server(), self.server()],
+            rings: self.millis(1_500),
+            features: enabled.draw(&mut self.rng, &[Scope::Call]),
+            steps: Vec::new(),
+        };
+        if !script.is_outgoing() {
+            let mut route = enabled.draw(&mut self.rng, &[Scope::Route]);
+            route.0.retain(|feature| !matches!(feature, Feature::External | Feature::Busy));
+            script.features.0.extend(route.0);
+        }
+        for action in enabled.draw(&mut self.rng, &[Scope::Action]).0 {
+            for _ in 0..if action == Feature::Digit { 4 } else { 1 } {
+                let after = self.time_of_action(&mut script, action);
+                let route = self.route(action, enabled);
+                script.steps.push(Step { after, action, variant: self.rng.below(12) as u8, route });
+            }
+        }
+        script.steps.sort_by_key(|step| step.after);
+        script
+    }
+
+    /// The route to the target of a transfer.
+    fn route(&mut self, action: Feature, enabled: &Features) -> Features {
+        let mut route = enabled.draw(&mut self.rng, &[Scope::Route]);
+        let is_plain = route.has_any(&[Feature::External, Feature::Busy]);
+        route.0.retain(|feature| match action {
+            Feature::Blind | Feature::ApiTransfer if is_plain => {
+                matches!(feature, Feature::External | Feature::Busy)
+            }
+            Feature::Blind | Feature::ApiTransfer => true,
+            Feature::Attended if is_plain => *feature == Feature::External,
+            Feature::Attended => matches!(feature, Feature::Failover | Feature::Redirect | Feature::Forward),
+            _ => false,
+        });
+        route
+    }
+
+    /// Lets most callers of a trunk with one channel compete for it.
+    fn share_queue(&mut self, scripts: &mut [Script]) {
+        let first = scripts[0].at;
+        for script in scripts.iter_mut().filter(|script| !script.is_outgoing()) {
+            if self.rng.below(4) > 0 {
+                script.features.0.remove(&Feature::Overflow);
+                script.features.0.insert(Feature::Queue);
+                script.at = first + self.millis(3_000);
+            }
+        }
+    }
+
+    /// Any time, or one just before a node dies. The conversation may then be moved to that node.
+    fn time_of_action(&mut self, script: &mut Script, action: Feature) -> Duration {
+        let is_near = |fault: &&Fault| {
+            fault.kind.kills() && fault.from > script.at && fault.from.since(script.at) < ACTIONS
+        };
+        let deaths: Vec<&Fault> = self.plan.faults.iter().filter(is_near).collect();
+        if deaths.is_empty() || self.rng.below(4) >= if action.is_transfer() { 3 } else { 1 } {
+            return self.millis(ACTIONS.as_millis() as u64);
+        }
+        let death = deaths[self.rng.below(deaths.len() as u64) as usize];
+        match (death.who, self.plan.variety.homes) {
+            (Who::Holder, Homes::Floating | Homes::Both) => script.servers[0] = plan::home(0),
+            (Who::Node(id), Homes::Both | Homes::Fixed) => script.servers[0] = plan::node(id),
+            _ => {}
+        }
+        let lead = match self.rng.below(5) {
+            0 | 1 => self.millis(COMMITS_MS),
+            2 | 3 => self.millis(COMMITS_MS) + script.rings,
+            _ => self.millis(COMMITS_MS * 30),
+        };
+        death.from.since(script.at).saturating_sub(lead)
+    }
+
+    fn outages(&mut self, enabled: &Features) -> Vec<Outage> {
+        let mut outages = Vec::new();
+        for service in [Some(Service::Storage), Some(Service::Streams), Some(Service::Lookups), None] {
+            if !enabled.has(Feature::Outage) || self.rng.below(4) > 0 {
+                continue;
+            }
+            let health = match self.rng.below(3) {
+                0 => Health::Slow(self.millis(300)),
+                1 => Health::Failing,
+                _ => Health::Hanging,
+            };
+            let from = FIRST + self.millis(25_000);
+            outages.push(Outage { service, health, from, until: from + self.millis(20_000) });
+        }
+        outages
+    }
+
+    fn server(&mut self) -> IpAddr {
+        let home = self.rng.below(u64::from(self.plan.homes.max(1))) as u8;
+        self.plan.variety.called(&mut self.rng, home, self.plan.nodes)
+    }
+
+    fn millis(&mut self, below: u64) -> Duration {
+        Duration::from_millis(self.rng.below(below))
+    }
+}
+
+const CONVERSATIONS: u8 = 6;
+/// The time within which the actions of a conversation are due.
+const ACTIONS: Duration = Duration::from_secs(16);
+/// The time that the commits of one action take.
+const COMMITS_MS: u64 = 40;
+/// Separates this random stream from all others.
+const SALT: u64 = 0x7EA5_FE20_0000_0061;

@@ -1,0 +1,301 @@
+//! One tenant: its devices, its operator and its conversations. It checks what those share: channels and money.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use machine::Instant;
+use serde_json::Value;
+use trunk::{Name, Scope};
+
+use super::Tick;
+use super::conversation::{Context, Conversation};
+use super::numbers::Number;
+use super::operator::Operator;
+use super::oracle::{BALANCE, CHANNELS, Deadlines, Expectation, REQUESTS, Rate, millionths};
+use super::parties::{Device, Devices, Hosts, Recorder, Registration};
+use super::resources::{CAP, PAYMENT};
+use super::script::Feature;
+use crate::agent::Message;
+use crate::services::Health;
+
+pub(super) struct Tenant {
+    pub conversations: Vec<Conversation>,
+    shared: Shared,
+    /// Those of the PBX and of its second device.
+    registrations: [Registration; 2],
+    recorder: Recorder,
+    /// When a slow recorder next reads its requests.
+    recorder_at: Instant,
+    deadlines: Deadlines,
+}
+
+/// What the conversations of a tenant share.
+struct Shared {
+    hosts: Hosts,
+    devices: Devices,
+    operator: Operator,
+    /// When each conversation last used the trunk's only channel.
+    channel_used: BTreeMap<u8, Instant>,
+    is_near_cap: bool,
+}
+
+impl Tenant {
+    pub fn new(hosts: Hosts, network: &Arc<dyn env::Network>, has_stir: bool) -> Tenant {
+        Tenant {
+            conversations: hosts.script.conversations.iter().cloned().map(Conversation::new).collect(),
+            shared: Shared {
+                devices: Devices::new(&hosts, network),
+                operator: Operator::new(&hosts, has_stir),
+                hosts,
+                channel_used: BTreeMap::new(),
+                is_near_cap: false,
+            },
+            registrations: Default::default(),
+            recorder: Recorder::default(),
+            recorder_at: Instant::ZERO,
+            deadlines: Deadlines::default(),
+        }
+    }
+
+    pub fn is_over(&self) -> bool {
+        self.conversations.iter().all(Conversation::is_over) && self.shared.operator.is_idle()
+    }
+
+    /// Lets the operator and all devices do what is due.
+    pub fn poll(&mut self, tick: &Tick<'_>) {
+        let is_calm = tick.conditions.is_calm(tick.now);
+        if let (Some(refusal), true) = (self.shared.operator.poll(tick.now, tick.members, is_calm), is_calm) {
+            self.fail(REQUESTS, refusal);
+        }
+        self.poll_recorder(tick);
+        for device in Device::ALL.into_iter().filter(|device| *device != Device::Recorder) {
+            for line in self.shared.devices[device].poll(tick.now) {
+                tracing::debug!("{line}");
+            }
+            for dialog in 0..self.shared.devices[device].dialogs.len() {
+                let is_registration = REGISTRANTS
+                    .iter()
+                    .zip(&self.registrations)
+                    .any(|(owner, known)| *owner == device && known.owns(dialog));
+                while !is_registration
+                    && let Some(message) = self.shared.devices[device].dialogs[dialog].take()
+                {
+                    self.dispatch(tick, device, dialog, &message);
+                }
+            }
+        }
+        let may_begin = self.shared.operator.has_created_tenant() && self.register(tick);
+        for conversation in &mut self.conversations {
+            conversation.poll(&mut self.shared.context(tick, conversation.id()), may_begin);
+            if self.shared.hosts.has(Feature::OneChannel) && conversation.may_use_channel(tick.now) {
+                self.shared.channel_used.insert(conversation.id(), tick.now);
+            }
+        }
+    }
+
+    pub fn exchange_audio(&mut self, tick: &Tick<'_>) {
+        self.recorder.receive_audio(tick.now);
+        for conversation in &mut self.conversations {
+            conversation.exchange_audio(&mut self.shared.context(tick, conversation.id()));
+        }
+    }
+
+    pub fn check(&mut self, tick: &Tick<'_>) {
+        let fees: u64 = self.conversations.iter().map(Conversation::fees).sum();
+        self.shared.is_near_cap = self.shared.hosts.has(Feature::Cap)
+            && fees + Rate::Outgoing.setup() + Rate::Incoming.setup() > CAP;
+        for conversation in &mut self.conversations {
+            conversation.check(&mut self.shared.context(tick, conversation.id()));
+        }
+        let unmet = Vec::from_iter(self.expected_channels(tick));
+        if let Some(overdue) =
+            self.deadlines.update(tick.now, tick.conditions.is_calm(tick.now), unmet).cloned()
+        {
+            self.fail(overdue.clause, overdue.text);
+        }
+    }
+
+    /// Ends the conversations that have not ended by themselves.
+    pub fn abandon(&mut self, tick: &Tick<'_>) {
+        for conversation in self.conversations.iter_mut().filter(|conversation| !conversation.is_over()) {
+            conversation.verdict.fail(REQUESTS, "its script does not come to an end".to_owned());
+            conversation.abandon(&mut self.shared.context(tick, conversation.id()));
+        }
+    }
+
+    pub fn judge_records(
+        &mut self,
+        tick: &Tick<'_>,
+        records: &[Value],
+        files: &BTreeMap<String, Vec<[i16; 2]>>,
+    ) {
+        for conversation in &mut self.conversations {
+            conversation.judge_records(
+                &self.shared.context(tick, conversation.id()),
+                records,
+                files,
+                &self.recorder,
+            );
+        }
+        let name = self.name();
+        let spent: i64 = records
+            .iter()
+            .filter(|record| record["tenant"] == name.as_str())
+            .map(|record| millionths(&record["amount"]))
+            .sum();
+        if self.shared.hosts.has(Feature::Cap) && spent > CAP as i64 {
+            self.fail(BALANCE, format!("{spent} millionths are spent, and the cap is {CAP}"));
+        }
+        if !self.shared.hosts.has(Feature::Prepaid) || !self.shared.operator.has_created_tenant() {
+            return;
+        }
+        for node in tick.members.alive() {
+            let balance = node.cluster().read(|state| state.balance(&name).cloned()).unwrap_or_default();
+            if (balance.money.0, balance.reserved.0) != (PAYMENT as i64 - spent, 0) {
+                self.fail(
+                    BALANCE,
+                    format!(
+                        "{spent} millionths are spent, {} left and {} reserved",
+                        balance.money, balance.reserved
+                    ),
+                );
+            }
+        }
+    }
+
+    /// I-62: the trunk's channels are those of its live legs.
+    fn expected_channels(&self, tick: &Tick<'_>) -> Option<Expectation> {
+        let bounds: Vec<(usize, usize)> = self
+            .conversations
+            .iter()
+            .map(|conversation| conversation.channels(tick.now))
+            .collect::<Option<_>>()?;
+        let range = bounds.iter().map(|bound| bound.0).sum()..=bounds.iter().map(|bound| bound.1).sum();
+        let scope = Scope::Trunk(self.name());
+        let node = tick.members.alive().into_iter().max_by_key(|node| node.cluster().applied())?;
+        let used = node.cluster().read(|state| state.slots().filter(|(known, ..)| **known == scope).count());
+        let text = || format!("its trunk uses {used} channels, not {range:?}");
+        (!range.contains(&used)).then(|| Expectation {
+            clause: CHANNELS,
+            text: text(),
+            within: Duration::from_secs(2),
+        })
+    }
+
+    fn dispatch(&mut self, tick: &Tick<'_>, device: Device, dialog: usize, message: &Message) {
+        let is_new = message.name() == "INVITE" && !message.has_to_tag();
+        for conversation in &mut self.conversations {
+            if !is_new
+                && conversation.receive(
+                    &mut self.shared.context(tick, conversation.id()),
+                    device,
+                    dialog,
+                    message,
+                )
+            {
+                return;
+            }
+        }
+        let called = Number::find(message.uri()).or_else(|| Number::find(message.header("To")));
+        let named = called.or_else(|| Number::find(message.text()));
+        let conversation = self
+            .conversations
+            .iter_mut()
+            .find(|conversation| named.is_some_and(|number| number.conversation == conversation.id()));
+        let agent = &mut self.shared.devices[device];
+        match (device, conversation, called) {
+            _ if message.status().is_some() || message.name() == "ACK" => {}
+            _ if !is_new => agent.respond(dialog, 481),
+            (Device::Pbx | Device::Carrier | Device::SecondCarrier, Some(conversation), _) => {
+                let called = Number::find(message.uri());
+                conversation.offer(
+                    &mut self.shared.context(tick, conversation.id()),
+                    (device, dialog),
+                    message,
+                    called,
+                );
+            }
+            (Device::Portability, _, Some(number)) => {
+                let mut response = agent.response(dialog, 302);
+                response.set(&format!(
+                    "Contact: <sip:{number};npdi;rn={}@{}>",
+                    number.ported(),
+                    self.shared.hosts.address(device)
+                ));
+                agent.send(dialog, &response);
+            }
+            _ => agent.respond(dialog, 503),
+        }
+    }
+
+    /// Keeps the devices of the account registered. Returns whether the PBX can be called.
+    fn register(&mut self, tick: &Tick<'_>) -> bool {
+        let Shared { hosts, devices, operator, .. } = &mut self.shared;
+        let count = usize::from(hosts.is_registered()) + usize::from(hosts.has(Feature::Bindings));
+        if count == 0 || self.conversations.iter().all(Conversation::is_over) {
+            return true;
+        }
+        let is_recreated = operator
+            .changes
+            .last()
+            .is_some_and(|change| change.action == Feature::Delete && change.finished == Some(tick.now));
+        for (registration, device) in self.registrations.iter_mut().zip(REGISTRANTS).take(count) {
+            if is_recreated {
+                registration.restart();
+            }
+            devices[device].server = hosts.server(device, hosts.script.conversations[0].servers[0]);
+            registration.poll(tick.now, &mut devices[device], &hosts.name());
+        }
+        self.registrations[0].is_registered()
+    }
+
+    fn poll_recorder(&mut self, tick: &Tick<'_>) {
+        let health = tick.conditions.health(None, tick.now);
+        match health {
+            Health::Hanging => return,
+            Health::Slow(_) if tick.now < self.recorder_at => return,
+            Health::Slow(delay) => self.recorder_at = tick.now + delay,
+            Health::Good | Health::Failing => {}
+        }
+        let agent = &mut self.shared.devices[Device::Recorder];
+        for line in agent.poll(tick.now) {
+            tracing::debug!("{line}");
+        }
+        self.recorder.respond(agent, health == Health::Failing);
+    }
+
+    /// Reports a violation of the whole tenant with its first conversation.
+    fn fail(&mut self, clause: &'static str, found: String) {
+        self.conversations[0].verdict.fail(clause, found);
+    }
+
+    fn name(&self) -> Name {
+        Name::new(&self.shared.hosts.name()).expect("a word and a number")
+    }
+}
+
+impl Shared {
+    fn context<'a>(&'a mut self, tick: &Tick<'a>, conversation: u8) -> Context<'a> {
+        Context {
+            now: tick.now,
+            wall: tick.wall,
+            members: tick.members,
+            conditions: tick.conditions,
+            effects: tick.effects,
+            has_stir: tick.has_stir,
+            hosts: &self.hosts,
+            devices: &mut self.devices,
+            operator: &mut self.operator,
+            channel_taken: self
+                .channel_used
+                .iter()
+                .filter(|(id, _)| **id != conversation)
+                .map(|(_, at)| *at)
+                .max(),
+            is_near_cap: self.is_near_cap,
+        }
+    }
+}
+
+const REGISTRANTS: [Device; 2] = [Device::Pbx, Device::SecondBinding];

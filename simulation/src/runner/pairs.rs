@@ -1,0 +1,73 @@
+//! Which pairs of features have met in one conversation.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use crate::conversations::{Feature, Played};
+
+/// Each pair that has met, and whether it has under a fault. The smaller feature stands first.
+#[derive(Default)]
+pub(super) struct Pairs(BTreeMap<(Feature, Feature), bool>);
+
+impl Pairs {
+    pub(super) fn add(&mut self, played: &Played) {
+        for second in &played.features.0 {
+            for first in played.features.0.range(..second) {
+                *self.0.entry((*first, *second)).or_default() |= played.is_disturbed;
+            }
+        }
+    }
+
+    /// The shares of the pairs that one conversation can have.
+    pub(super) fn summary(&self) -> String {
+        let all = Feature::all().flat_map(|second| Feature::all().map(move |first| (first, second)));
+        let sensible: Vec<_> =
+            all.filter(|(first, second)| first < second && first.combines_with(*second)).collect();
+        let met = sensible.iter().filter(|pair| self.0.contains_key(pair)).count();
+        let disturbed = sensible.iter().filter(|pair| self.0.get(pair) == Some(&true)).count();
+        let percent = |count: usize| 100.0 * count as f64 / sensible.len() as f64;
+        format!(
+            "pairs of features: {met} of {} met in one call ({:.1} %), {disturbed} under a fault ({:.1} %)",
+            sensible.len(),
+            percent(met),
+            percent(disturbed)
+        )
+    }
+
+    /// A triangle with a row for each feature. A feature's column begins under its name.
+    pub(super) fn picture(&self) -> String {
+        let mut text =
+            "# met under a fault   + met without one   . never met   (blank) exclude each other\n".to_owned();
+        for second in Feature::all() {
+            for first in Feature::all().take_while(|first| *first < second) {
+                text.push(match self.0.get(&(first, second)) {
+                    _ if !first.combines_with(second) => ' ',
+                    Some(true) => '#',
+                    Some(false) => '+',
+                    None => '.',
+                });
+            }
+            let _ = writeln!(text, "{}", second.name());
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::conversations::Features;
+
+    #[test]
+    fn a_pair_counts_only_within_one_call() {
+        let mut pairs = Pairs::default();
+        for (features, is_disturbed) in
+            [([Feature::Kernel, Feature::Stir], true), ([Feature::Stir, Feature::Sinks], false)]
+        {
+            pairs.add(&Played { number: 0, features: Features(features.into()), is_disturbed });
+        }
+        assert!(pairs.picture().contains("\nkernel\n#stir\n.+sinks\n"), "{}", pairs.picture());
+        assert!(pairs.summary().starts_with("pairs of features: 2 of "));
+        assert!(pairs.summary().contains(", 1 under a fault"));
+    }
+}
