@@ -20,6 +20,11 @@ pub fn write(path: &Path, hertz: f64, seconds: u32) -> io::Result<()> {
 /// # Errors
 /// When the file can't be written.
 pub fn write_samples(path: &Path, samples: &[i16]) -> io::Result<()> {
+    fs::write(path, wave_file(samples))
+}
+
+/// Samples as 16-bit mono WAV at 8 kHz.
+pub fn wave_file(samples: &[i16]) -> Vec<u8> {
     let bytes = samples.len() as u32 * 2;
     let mut wav = Vec::new();
     wav.extend_from_slice(b"RIFF");
@@ -32,7 +37,7 @@ pub fn write_samples(path: &Path, samples: &[i16]) -> io::Result<()> {
     for sample in samples {
         wav.extend_from_slice(&sample.to_le_bytes());
     }
-    fs::write(path, wav)
+    wav
 }
 
 /// Writes half a minute of silence with DTMF tones (ITU-T Q.23) for `keys`, starting after `after` seconds. Each tone

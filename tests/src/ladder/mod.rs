@@ -4,6 +4,7 @@
 //! Peers do by themselves only what every user agent does: retransmit, acknowledge refusals, answer challenges and OPTIONS.
 //! A ladder that fails prints its messages with their virtual times.
 
+mod client;
 mod draft;
 mod leg;
 mod outside;
@@ -11,7 +12,9 @@ mod panics;
 mod peer;
 mod pki;
 mod resources;
+mod services;
 mod stage;
+mod tones;
 
 use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
@@ -24,6 +27,7 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 use trunk::Transport;
 
+pub use client::Client;
 pub use draft::Draft;
 pub use leg::Leg;
 pub use outside::Outside;
@@ -33,6 +37,7 @@ use resources::Resources;
 pub use simulation::agent::{Message, Packet};
 use stage::Stage;
 pub use stage::{DOMAIN, HOME, node_media, node_sip};
+pub use tones::Track;
 
 /// Three nodes with one floating home at [`HOME`]. Each address serves UDP 5060 and 5160, TCP 5060 and 5070, and TLS 443.
 pub struct Ladder {
@@ -54,12 +59,26 @@ impl Ladder {
     /// The same, with a change to each node's configuration. If it gives the home a hook, only the machine that has
     /// [`HOME`] sends and receives there.
     pub fn configured(seed: u64, resources: &str, change: impl Fn(NodeConfig) -> NodeConfig) -> Ladder {
+        Ladder::start(seed, resources, false, change)
+    }
+
+    /// A cluster in which a model of the kernel forwards plain streams.
+    pub fn with_kernel_relay(seed: u64, resources: &str) -> Ladder {
+        Ladder::start(seed, resources, true, |config| config)
+    }
+
+    fn start(
+        seed: u64,
+        resources: &str,
+        kernel_relay: bool,
+        change: impl Fn(NodeConfig) -> NodeConfig,
+    ) -> Ladder {
         let alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
         simulation::interpose(seed);
         panics::record();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime without input and output needs nothing of the system");
-        let stage = RefCell::new(runtime.block_on(Stage::new(seed, change)));
+        let stage = RefCell::new(runtime.block_on(Stage::new(seed, kernel_relay, change)));
         let ladder = Ladder { runtime, stage, resources: RefCell::default(), _alone: alone };
         ladder.add(resources);
         // Until the home has a holder with a lease.

@@ -49,12 +49,17 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    pub(super) async fn new(seed: u64, change: impl Fn(NodeConfig) -> NodeConfig) -> Stage {
+    pub(super) async fn new(
+        seed: u64,
+        kernel_relay: bool,
+        change: impl Fn(NodeConfig) -> NodeConfig,
+    ) -> Stage {
         let mut plan = Plan::steady(seed, 1, Duration::ZERO);
         plan.homes = 1;
         let probe = change(plan.config(1));
         let has_hook = probe.home_networks.values().any(|it| it.has_hook);
         let mut world = World::with((seed, 0), true, has_hook.then_some(HOME));
+        world.kernel_relay = kernel_relay;
         let outside = Outside::new(world.services.clone());
         world.resolve = Arc::new(outside.clone());
         let pki = Pki::new();

@@ -32,8 +32,8 @@ fn a_caller_changes_its_session_and_is_connected_after_a_takeover() {
     caller.sends("OPTIONS").receives(200);
     caller.request("UPDATE").audio("18 0 101").send().receives(200).with("RTP/AVP 0 101");
 
-    // The simulated relay reports the digit 1 after two seconds of silence.
     ladder.take_over();
+    caller.sends_event(1);
     let agent = agent.is_called();
     assert_eq!(agent.first().formats(), "RTP/AVP 0 101");
     agent.responds(200).receives("ACK").talks_with(caller).hangs_up_on(caller);

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use tests::ladder::{Ladder, Leg, Peer};
-use trunk::settings::RecordingFormat;
 
 use super::NUMBER;
 
@@ -36,6 +35,8 @@ fn has_g729(leg: Leg<'_>) -> bool {
 fn assert_recording_events(ladder: &Ladder, expected: &[&str]) {
     let record = ladder.record();
     let events = record["events"].as_array().into_iter().flatten().filter_map(|it| it.as_str());
+    let events =
+        events.map(|event| if event.starts_with("recording-gap:") { "recording-gap" } else { event });
     assert_eq!(events.filter(|it| it.starts_with("record")).collect::<Vec<_>>(), expected);
 }
 
@@ -98,17 +99,17 @@ fn a_recording_by_order_fails_on_g729_and_otherwise_keeps_it_out_after_a_takeove
         let caller = pbx.invite(NUMBER).audio(offer).send();
         let callee = carrier.is_called().response(200).audio(formats).send().is_acknowledged_by(caller);
         ladder.wait(Duration::from_millis(200));
-        ladder.at(ladder.holder(), |node| {
-            let id = node.cluster().read(|state| state.calls().next().expect("a call").id);
-            let action = call::Action::Record(RecordingFormat::Wav, None);
-            assert!(node.control(id, &call::Control { id: 1, tenant: None, action }));
-        });
+        let path = format!("/v1/calls/{}/recording", ladder.api().only_call());
+        let response = ladder.api().request("POST", &path, r#"{"action":"start"}"#);
+        assert_eq!(response.status, if event == "recorded" { 200 } else { 409 }, "{}", response.body);
         ladder.take_over();
 
         caller.request("INVITE").audio("18 8 101").send();
         assert_eq!(has_g729(callee.receives("INVITE")), event != "recorded");
         callee.response(200).audio(formats).send().is_acknowledged_by(caller).hangs_up_on(caller);
-        assert_recording_events(&ladder, &[event]);
+        // The takeover interrupts a recording.
+        let expected: &[&str] = if event == "recorded" { &[event, "recording-gap"] } else { &[event] };
+        assert_recording_events(&ladder, expected);
     }
 }
 

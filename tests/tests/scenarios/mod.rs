@@ -30,7 +30,6 @@ mod t30_acme;
 mod t30_audio;
 mod t30_console;
 mod t30_contact_centre;
-mod t30_conversation;
 mod t30_digest;
 mod t30_digits;
 mod t30_dns;

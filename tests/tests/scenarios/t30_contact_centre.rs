@@ -1,4 +1,4 @@
-//! Bots, queues, recordings, transcoding and call control, with real telephones.
+//! Bots, queues, recordings and transcoding, with real telephones, processes and files.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use tests::trio::{Setup, Trio};
 use tests::{baresip, http, netns, source, speech, tone, wait};
 
 use crate::scenarios::t30_flow::{
-    AGENT_HERTZ, CALLER_HERTZ, FIRST_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
+    AGENT_HERTZ, CALLER_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
 };
 use crate::scenarios::t30_identity::{bind, receive};
 
@@ -100,6 +100,10 @@ fn t30_the_contact_centre_example_loses_its_node_in_each_phase() {
     let record = records.iter().find(|it| it.text("id") == id).expect("the call's record");
     assert_eq!((records.len(), record.text("hangup_by")), (2, "caller"), "{records:?}");
     assert_recorded(record, storage.path());
+    assert_eq!(
+        http::get(trio.node(1).http(), &format!("/v1/recordings/{id}")).expect("an answer").status,
+        200
+    );
     trio.assert_no_panic();
 }
 
@@ -122,61 +126,6 @@ fn assert_recorded(record: &Record, storage: &std::path::Path) {
         assert!(tone::tenths_heard(channel, hertz) >= 5, "{hertz} Hz are not recorded: {}", record.0);
     }
     assert_eq!(tone::tenths_heard(&from_caller, AGENT_HERTZ), 0);
-}
-
-#[test]
-fn t30_the_api_places_a_call_once_and_pauses_its_recording() {
-    let (mut node, storage) = (Node::new(), tempfile::tempdir().expect("a directory"));
-    node.write_node_file(&format!(
-        "{}[recording]\ndirectory = \"{}\"\n",
-        node.default_node_file(),
-        storage.path().display()
-    ));
-    node.start();
-    let [first, second] = [2, 3].map(|last| SocketAddr::from((node.place().address(last), 5060)));
-    node.apply("[[trunk]]\nname = 'desk'\ndefault_caller_id = '+12025550100'\n");
-    let mut caller = Telephone::start(Stack::Sofia, node.dir(), first, CALLER_HERTZ, "+12025550111", None);
-    let mut agent = Telephone::start(Stack::Sofia, node.dir(), second, AGENT_HERTZ, "+12025550112", None);
-    let post = |path: &str, key: &str, body: &str| {
-        let answer =
-            http::request_with(node.http(), "POST", path, &format!("Idempotency-Key: {key}\r\n"), body)
-                .expect("an answer");
-        assert_eq!(answer.status, 200, "{path}: {}\n{}", answer.body, node.log_tail());
-        serde_json::from_str::<Value>(&answer.body).expect("JSON")["id"]
-            .as_str()
-            .unwrap_or_default()
-            .to_owned()
-    };
-    let wanted = format!(r#"{{"trunk":"desk","from":"sip:a@{first}","to":"sip:b@{second}"}}"#);
-    let id = post("/v1/calls", "one", &wanted);
-    assert_eq!(post("/v1/calls", "one", &wanted), id);
-    agent.console.expect_output("confirmed");
-    assert_two_way_audio(&mut caller, &mut agent);
-
-    let path = format!("/v1/calls/{id}/recording");
-    post(&path, "start", r#"{"action":"start"}"#);
-    assert_two_way_audio(&mut caller, &mut agent);
-    post(&path, "pause", r#"{"action":"pause"}"#);
-    caller.record();
-    assert_tone(&caller, AGENT_HERTZ, 20);
-    post(&path, "resume", r#"{"action":"resume"}"#);
-    assert_two_way_audio(&mut caller, &mut agent);
-    caller.console.order("hangup");
-    agent.console.expect_output("disconnected");
-
-    let records = node.settle(1);
-    let record = records.iter().find(|it| it.text("id") == id).expect("the call's record");
-    assert!(record.events().contains(&"recording-paused"), "{}", record.0);
-    let channels = recording(storage.path(), &id);
-    for (channel, other) in [(0, 1), (1, 0)] {
-        let hertz =
-            if tone::tenths_heard(&channels[other], AGENT_HERTZ) > 0 { CALLER_HERTZ } else { AGENT_HERTZ };
-        assert!(tone::tenths_heard(&channels[channel], hertz) >= 10);
-        let silent =
-            channels[channel].chunks(800).filter(|it| it.iter().all(|sample| sample.abs() < 16)).count();
-        assert!(silent >= 15, "{silent} silent tenths");
-    }
-    assert_eq!(http::get(node.http(), &format!("/v1/recordings/{id}")).expect("an answer").status, 200);
 }
 
 /// The carrier must receive the caller's speech, and the caller the carrier's tone. baresip records at its codec's rate, so that a tone of its file seems `rate / 8` times lower.
@@ -217,40 +166,6 @@ fn t30_baresip_with_opus_reaches_a_carrier_with_pcma() {
 #[test]
 fn t30_baresip_with_g722_reaches_a_carrier_with_pcma() {
     transcodes("g722", 16.0);
-}
-
-/// One agent and two more callers: the second is served next, and the third overflows.
-#[test]
-fn t30_a_queue_serves_in_order_and_overflows_although_its_trunk_is_full() {
-    let mut node = Node::new();
-    node.start();
-    let at = |last| SocketAddr::from((node.place().address(last), 5060));
-    let (desk, overflow) = (at(2), at(3));
-    put_prompt_as(&node, "hold.wav", 60);
-    tone::write(&node.data_dir().join("prompts/wait.wav"), 1_500.0, 1).expect("the announcement");
-    node.apply(&format!(
-        "[[gateway]]\nname = 'carrier'\ntargets = ['sip:{}']\nnetworks = ['{}/30']\n\
-         [[trunk]]\nname = 'desk'\nlimits.concurrent = 1\naccess.networks = ['{}/32']\n\
-         [[number]]\ne164 = '+12025550100'\ntrunk = 'desk'\ndelivery = ['flow:line']\n[[flow]]\nname = 'line'\n\
-         steps = [{{ queue = {{ targets = ['sip:{desk}'], max_wait = '4s', music = 'hold.wav', announce = 'wait.wav', every = '2s', overflow = 'sip:{overflow}' }} }}]\n",
-        at(4), at(4).ip(), desk.ip()
-    ));
-    let start = |at, hertz| Telephone::start(Stack::Sofia, node.dir(), at, hertz, "+12025550111", None);
-    let (mut agent, mut other) = (start(desk, AGENT_HERTZ), start(overflow, AGENT_HERTZ));
-    let mut callers = [4, 5, 6].map(|last| start(at(last), CALLER_HERTZ));
-    for caller in &mut callers {
-        caller.console.order(&format!("call <sip:+12025550100@{}>", node.sip()));
-        caller.console.expect_output("media active");
-        caller.record();
-    }
-    let [first, second, third] = &mut callers;
-    agent.console.expect_output("confirmed");
-    first.console.order("hangup");
-    assert_two_way_audio(second, &mut agent);
-    other.console.expect_output("confirmed");
-    assert_tone(third, FIRST_HERTZ, 5);
-    assert_tone(third, 1_500.0, 5);
-    assert_two_way_audio(third, &mut other);
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! A caller receives an IVR prompt, presses a key and is connected, even if the node dies during the prompt. The
-//! telephones use FreeSWITCH's stack and send DTMF as RFC 4733 events.
+//! Real telephones receive an IVR prompt from a file, press a key and are connected.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -8,7 +7,6 @@ use std::net::SocketAddr;
 use tests::node::Node;
 use tests::sipp::Transport;
 use tests::stack::{Stack, Telephone};
-use tests::trio::{Setup, Trio};
 use tests::{baresip, netns, tone, wait};
 
 pub(crate) const MENU: &str = "+31201110001";
@@ -45,23 +43,6 @@ fn t30_flow_ex29_a_caller_presses_a_key_and_is_connected() {
     assert_eq!(targets, ["flow:menu".to_owned(), format!("sip:agent@{}", peer(&node, 3))]);
 }
 
-#[test]
-fn t30_flow_fl21_a_caller_that_presses_nothing_is_handed_back() {
-    let node = Node::with_resources(|node| resources(peer(node, 2), peer(node, 3)));
-    put_prompt(&node, 1);
-    let mut caller =
-        Telephone::start(Stack::Sofia, node.dir(), peer(&node, 2), CALLER_HERTZ, "+4930555", None);
-    let mut queue = Telephone::start(Stack::Sofia, node.dir(), peer(&node, 4), AGENT_HERTZ, "+4930666", None);
-    caller.console.order(&format!("call <sip:{MENU}@{}>", node.sip()));
-    queue.console.expect_output("confirmed");
-    assert_two_way_audio(&mut caller, &mut queue);
-    caller.console.order("hangup");
-    queue.console.expect_output("disconnected");
-    let records = node.settle(1);
-    let last = records[0].0["attempts"].as_array().and_then(|all| all.last().cloned()).unwrap_or_default();
-    assert_eq!(last["target"], format!("sip:MainQueue@{}", peer(&node, 4)), "{}", records[0].0);
-}
-
 /// In-band DTMF only: baresip plays a file with the tones of the digit 1.
 #[test]
 fn t30_flow_hears_a_key_as_tones() {
@@ -85,36 +66,6 @@ fn t30_flow_hears_a_key_as_tones() {
     assert!(caller.tenths_heard(FIRST_HERTZ) >= 10, "the prompt: {words}");
     assert!(caller.tenths_heard(AGENT_HERTZ) >= 10, "the agent: {words}");
     assert_eq!(node.settle(1).len(), 1);
-}
-
-#[test]
-fn t30_flow_goes_on_in_the_middle_of_a_prompt_when_its_node_dies() {
-    let setup = Setup { homes: 1, ..Setup::default() };
-    let mut trio = Trio::start(&setup, |trio| resources(trio.peer(20), trio.peer(21)));
-    trio.running().for_each(|node| put_prompt(node, 60));
-    let dir = trio.node(1).dir().to_owned();
-    let mut caller = Telephone::start(Stack::Sofia, &dir, trio.peer(20), CALLER_HERTZ, "+4930555", None);
-    let mut agent = Telephone::start(Stack::Sofia, &dir, trio.peer(21), AGENT_HERTZ, "+4930666", None);
-    caller.console.order(&format!("call <sip:{MENU}@{}>", trio.home(1)));
-    caller.console.expect_output("media active");
-    caller.record();
-    assert_tone(&caller, FIRST_HERTZ, 10);
-    let holder = trio.holder(trio.node(1), 1).expect("somebody holds the home");
-    trio.node_mut(holder).kill();
-
-    // The second half comes next, and not the beginning once more.
-    assert_tone(&caller, SECOND_HERTZ, 10);
-    let first = tone::tenths_heard(&caller.heard(), FIRST_HERTZ);
-    assert!(first <= FIRST_TENTHS + 10, "{first} tenths of the first half\n{}", caller.console.words());
-    caller.console.order("digits 1");
-    agent.console.expect_output("confirmed");
-    assert_two_way_audio(&mut caller, &mut agent);
-    caller.console.order("hangup");
-    agent.console.expect_output("disconnected");
-    let records = trio.settle(1);
-    assert!(records.len() == 1 && records[0].answered(), "{records:?}");
-    assert_ne!(records[0].0["node_start"], records[0].0["node_end"], "{}", records[0].0);
-    trio.assert_no_panic();
 }
 
 /// Duration of the first half of the prompt, in tenths of a second.

@@ -1,4 +1,4 @@
-//! Bots, listeners, look-ups, recorders and storage: their protocols, and what happens when they fail.
+//! Bots, listeners, look-ups and storage: their protocols, and what happens when they fail.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -15,7 +15,7 @@ use tests::stack::{Stack, Telephone};
 use tests::{http, small_disk, tone, wait};
 
 use crate::scenarios::t30_flow::{
-    AGENT_HERTZ, CALLER_HERTZ, FIRST_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
+    AGENT_HERTZ, CALLER_HERTZ, FIRST_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio,
 };
 use crate::scenarios::t30_identity::{bind, receive};
 
@@ -159,9 +159,8 @@ fn t30_bots_that_are_absent_silent_foreign_flooding_or_gone_leave_the_call_to_th
 }
 
 #[test]
-fn t30_orders_attach_a_listener_play_a_prompt_and_send_digits() {
+fn t30_a_listener_gets_both_tracks_and_a_telephone_decodes_ordered_digits() {
     let node = started();
-    put_prompt_as(&node, "notice.wav", 1);
     let (server, url) = (StreamServer::bind(at(&node, 4)), format!("ws://{}/", at(&node, 4)));
     let mut desk = Desk::new(node, "", &[]);
     desk.call();
@@ -176,10 +175,6 @@ fn t30_orders_attach_a_listener_play_a_prompt_and_send_digits() {
     );
     assert_eq!(tone::tenths_heard(&desk.caller.heard(), SECOND_HERTZ), 0, "a listener can't send audio");
 
-    desk.order("play", &json!({ "prompt": "notice.wav" }));
-    assert_tone(&desk.caller, FIRST_HERTZ, 5);
-    assert_tone(&desk.caller, SECOND_HERTZ, 5);
-    assert_eq!(tone::tenths_heard(&desk.agent.heard(), FIRST_HERTZ), 0);
     desk.order("digits", &json!({ "digits": "47" }));
     desk.agent.console.expect_output("digit 4");
     desk.agent.console.expect_output("digit 7");
@@ -257,49 +252,6 @@ fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
     desk.call();
     answer_lookup(&server, r#"{"refuse":603,"reason":"blocked"}"#);
     assert!(desk.node.settle(2).iter().any(|it| it.status() == 603 && it.0.to_string().contains("blocked")));
-}
-
-/// Answers the next INVITE for a recorder.
-fn answer_invite(recorder: &std::net::UdpSocket, status: &str, body: &str) {
-    let (invite, from) = receive(recorder, "INVITE", || {});
-    let copied = invite
-        .lines()
-        .filter(|it| ["Via:", "From:", "To:", "Call-ID:", "CSeq:"].iter().any(|name| it.starts_with(name)));
-    let copied: String =
-        copied.map(|it| format!("{it}{}\r\n", if it.starts_with("To:") { ";tag=r" } else { "" })).collect();
-    let at = recorder.local_addr().expect("it is bound");
-    let response = format!(
-        "SIP/2.0 {status}\r\n{copied}Contact: <sip:{at}>\r\nContent-Type: application/sdp\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    recorder.send_to(response.as_bytes(), from).expect("it is sent");
-}
-
-#[test]
-fn t30_recorders_that_are_silent_refuse_or_send_nonsense_end_a_call_only_if_it_requires_one() {
-    for is_required in [false, true] {
-        let node = started();
-        let places = [4, 5, 6].map(|last| at(&node, last));
-        let [_silent, refusing, confused] = places.map(bind);
-        let uris = places.map(|it| format!("sip:{it}"));
-        let uris = &uris[usize::from(is_required)..];
-        let settings = format!(
-            "recording.siprec = {uris:?}\nrecording.siprec_mode = 'fallback'\nrecording.required = {is_required}"
-        );
-        let mut desk = Desk::new(node, &settings, &[]);
-        desk.call();
-        answer_invite(&refusing, "420 Bad Extension", "");
-        answer_invite(&confused, "200 OK", "no session");
-        receive(&confused, "BYE", || {});
-        let record = if is_required {
-            desk.node.settle(1).remove(0)
-        } else {
-            desk.assert_connected();
-            desk.hang_up()
-        };
-        assert_eq!(record.text("hangup_by") == "caller", !is_required, "{}", record.0);
-        assert!(record.events().iter().any(|it| it.starts_with("siprec-failed:")), "{}", record.0);
-    }
 }
 
 /// The call has audio while its storage fails, and its record says so.

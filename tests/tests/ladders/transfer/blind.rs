@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use call::{Order, Side, TransferTarget};
-
 use super::*;
 
 #[test]
@@ -222,17 +220,10 @@ fn an_operator_orders_it_at_another_node() {
     let peers = Peers::of(&ladder);
     let (customer, agent) = peers.incoming();
     ladder.wait(Duration::from_millis(200));
-    let order = Order { side: Side::Egress, target: TransferTarget::Number(TARGET.to_owned()) };
-    assert!(ladder.at(ladder.idle_node(), |node| node.control(
-        only_call(node),
-        &call::Control { id: 1, tenant: None, action: call::Action::Transfer(order) }
-    )));
+    let api = ladder.api().at(ladder.idle_node());
+    api.order(&api.only_call(), "transfer", &serde_json::json!({ "to": TARGET }));
     let target = peers.carrier.is_called().responds(200).receives("ACK");
     agent.receives("BYE").responds(200);
     customer.talks_with(target).hangs_up_on(target);
     assert_charged(&ladder, &[(OWN, "0.01"), (TARGET, "0.6")], "-0.61");
-}
-
-fn only_call(node: &node::NodeHandle) -> call::CallId {
-    node.cluster().read(|state| state.calls().next().expect("a call").id)
 }

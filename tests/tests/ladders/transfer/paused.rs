@@ -11,10 +11,8 @@ fn recorded_cluster() -> Ladder {
 /// Pauses the nth live call.
 fn pause(ladder: &Ladder, nth: usize) {
     ladder.wait(Duration::from_millis(200));
-    ladder.at(ladder.holder(), |node| {
-        let id = node.cluster().read(|state| state.calls().nth(nth).expect("a call").id);
-        assert!(node.control(id, &call::Control { id: 1, tenant: None, action: call::Action::Pause(true) }));
-    });
+    let api = ladder.api();
+    api.order(&api.of_calls("id")[nth], "recording", &serde_json::json!({ "action": "pause" }));
     ladder.wait(Duration::from_millis(200));
 }
 

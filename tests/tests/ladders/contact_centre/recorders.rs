@@ -1,0 +1,76 @@
+//! SIPREC recorders (RFC 7866).
+
+use super::*;
+
+#[test]
+fn recorders_that_are_silent_refuse_or_send_nonsense_end_a_call_only_if_it_requires_one() {
+    for is_required in [false, true] {
+        let addresses = ["192.0.2.40", "192.0.2.41", "192.0.2.42"];
+        let uris = addresses.map(|address| format!("sip:{address}"));
+        let ladder = cluster(&format!(
+            "recording = {{ siprec = {uris:?}, siprec_mode = 'fallback', required = {is_required} }}"
+        ));
+        let [silent, refusing, confused] = addresses.map(|address| ladder.udp(address));
+        let [caller, agent] = connect(&ladder);
+        silent.is_called();
+        refusing.within(10).is_called().responds(420);
+        confused
+            .is_called()
+            .response(200)
+            .body("no session")
+            .send()
+            .receives("ACK")
+            .receives("BYE")
+            .responds(200);
+        if is_required {
+            caller.receives("BYE").responds(200);
+            agent.receives("BYE").responds(200);
+        } else {
+            assert_two_way_audio(caller, agent);
+            caller.hangs_up_on(agent);
+        }
+        assert_eq!(ladder.record()["hangup_by"] == "caller", !is_required);
+        assert!(!events(&ladder, "siprec-failed:").is_empty());
+    }
+}
+
+/// Accepts the open INVITE and any that follow, with both streams at one port.
+fn accept(session: Leg<'_>) {
+    let streams = "m=audio PORT RTP/AVP 8\na=recvonly\n".repeat(2);
+    session.response(200).media(&streams).send().receives("ACK");
+    accept_changes(session);
+}
+
+fn accept_changes(session: Leg<'_>) {
+    if let Some(request) = session.next() {
+        assert_eq!(request.name(), "INVITE");
+        accept(session);
+    }
+}
+
+#[test]
+fn a_recorder_keeps_its_dialog_in_a_takeover_and_gets_nothing_of_a_pause() {
+    let ladder = cluster("recording.siprec = ['sip:192.0.2.40']");
+    let recorder = ladder.udp("192.0.2.40");
+    let [caller, agent] = connect(&ladder);
+    let session = recorder.is_called().with("Require: siprec");
+    accept(session);
+    assert_two_way_audio(caller, agent);
+    session.received_audio().has(CALLER_HERTZ, 900).has(AGENT_HERTZ, 900);
+
+    let api = ladder.api();
+    api.order(&api.only_call(), "recording", &json!({ "action": "pause" }));
+    caller.sends_tone(SECRET_HERTZ, 200);
+    accept_changes(session);
+    ladder.take_over();
+    accept_changes(session);
+    caller.sends_tone(SECRET_HERTZ, 200);
+    api.order(&api.only_call(), "recording", &json!({ "action": "resume" }));
+    accept_changes(session);
+    assert_two_way_audio(caller, agent);
+    session.received_audio().has(CALLER_HERTZ, 900).has(AGENT_HERTZ, 900).lacks(SECRET_HERTZ);
+
+    recorder.is_not_called();
+    caller.hangs_up_on(agent);
+    session.receives("BYE").responds(200);
+}

@@ -1,0 +1,84 @@
+//! Recordings whose storage is slow, fails or hangs.
+
+use super::*;
+
+#[test]
+fn a_slow_storage_gets_all_audio() {
+    for format in ["wav", "opus"] {
+        let ladder = cluster(&format!("recording.file = '{format}'"));
+        ladder.services().set_health(Service::Storage, Health::Slow(seconds(2)));
+        let [caller, agent] = connect(&ladder);
+        assert_two_way_audio(caller, agent);
+        caller.hangs_up_on(agent);
+        assert!(ladder.recordings(format).is_empty(), "parts are still being stored");
+        ladder.wait(seconds(5));
+        let [from_caller, to_caller] = ladder.recording(format);
+        from_caller.has(CALLER_HERTZ, 960).lacks(AGENT_HERTZ);
+        to_caller.has(AGENT_HERTZ, 960).lacks(CALLER_HERTZ);
+        assert_eq!(events(&ladder, "recording-"), [""; 0]);
+    }
+}
+
+#[test]
+fn an_outage_of_three_seconds_loses_no_audio() {
+    let ladder = cluster("recording = { file = 'wav', required = true }");
+    let [caller, agent] = connect(&ladder);
+    ladder.services().set_health(Service::Storage, Health::Failing);
+    assert_two_way_audio(caller, agent);
+    ladder.services().set_health(Service::Storage, Health::Good);
+    caller.receives_nothing(5).hangs_up_on(agent);
+    assert_eq!(events(&ladder, "recording-"), ["delayed"]);
+    ladder.recording(".wav")[0].has(CALLER_HERTZ, 960);
+}
+
+#[test]
+fn a_long_outage_leaves_a_reported_gap_and_the_call_continues() {
+    for health in [Health::Failing, Health::Hanging] {
+        let ladder = cluster("recording.file = 'wav'");
+        let [caller, agent] = connect(&ladder);
+        caller.sends_tone(FIRST_HERTZ, 1_000).receives_nothing(1);
+        ladder.services().set_health(Service::Storage, health);
+        assert_two_way_audio(caller, agent);
+        ladder.wait(seconds(5));
+        ladder.services().set_health(Service::Storage, Health::Good);
+        caller.sends_tone(SECOND_HERTZ, 1_000).receives_nothing(6).hangs_up_on(agent);
+
+        assert_eq!(events(&ladder, "recording-failed:"), ["storage"], "{health:?}");
+        assert_eq!(events(&ladder, "recording-gap:").len(), 1, "{health:?}");
+        ladder.recording(".wav")[0].has(FIRST_HERTZ, 900).lacks(CALLER_HERTZ).has(SECOND_HERTZ, 900);
+    }
+}
+
+#[test]
+fn a_long_outage_ends_a_call_that_requires_its_recording() {
+    for health in [Health::Failing, Health::Hanging] {
+        let ladder = cluster("recording = { file = 'wav', required = true }");
+        ladder.services().set_health(Service::Storage, health);
+        let [caller, agent] = connect(&ladder);
+        caller.receives_nothing(5).receives("BYE").responds(200);
+        agent.receives("BYE").responds(200);
+        assert_eq!(events(&ladder, "recording-failed:"), ["storage"], "{health:?}");
+    }
+}
+
+#[test]
+fn another_node_assembles_the_parts_of_two_owners_that_have_died() {
+    let ladder = cluster("recording.file = 'wav'");
+    let [caller, agent] = connect(&ladder);
+    assert_two_way_audio(caller, agent);
+    let first = ladder.holder();
+    ladder.take_over();
+    ladder.restart(first);
+    ladder.wait(seconds(5));
+    assert_two_way_audio(caller, agent);
+    ladder.services().set_health(Service::Storage, Health::Hanging);
+    caller.hangs_up_on(agent);
+    ladder.take_over();
+    ladder.services().set_health(Service::Storage, Health::Good);
+    assert!(ladder.recordings(".wav").is_empty());
+
+    ladder.wait(seconds(120));
+    ladder.recording(".wav")[0].has(CALLER_HERTZ, 1_900);
+    assert_eq!(ladder.services().stored_names().len(), 1, "the parts are deleted");
+    assert!(!events(&ladder, "recording-gap:").is_empty());
+}
