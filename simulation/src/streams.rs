@@ -87,10 +87,10 @@ impl Line {
         wake(&mut self.pipes[lost].waker);
     }
 
-    /// Marks the calls with requests pending on it as harmed.
+    /// Marks the calls with requests pending on it as interrupted.
     fn harm(&self, wire: &Wire) {
         let lost = lock(&wire.lines).lost(self.serial);
-        lost.into_iter().for_each(|number| wire.effects.lose(number));
+        lost.into_iter().for_each(|number| wire.effects.interrupt(number));
     }
 
     fn touches(&self, peer: Option<IpAddr>) -> bool {

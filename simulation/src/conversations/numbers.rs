@@ -51,9 +51,9 @@ impl Number {
         format!("{PREFIX}{}{}", call_number(conversation), party as u8)
     }
 
-    /// The routing number of a ported number.
-    pub const fn ported(self) -> Number {
-        Number { route: 9, ..self }
+    /// The routing number of the ported numbers of a kind of party.
+    pub fn ported(party: Party) -> String {
+        format!("+3140555010{}", party as u8)
     }
 }
 

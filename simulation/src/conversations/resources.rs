@@ -199,11 +199,9 @@ fn tariff(hosts: &Hosts, is_repriced: bool) -> String {
     if hosts.has(Feature::TollFree) {
         rates.push(rate("+31", Rate::Incoming));
     }
-    for script in &hosts.script.conversations {
-        for party in [Party::Customer, Party::External] {
-            rates.push(rate(&Number::prefix(script.id, party), Rate::Outgoing));
-            rates.push(rate(&Number::new(script.id, party, 0).ported().to_string(), Rate::Ported));
-        }
+    for party in [Party::Customer, Party::External] {
+        rates.extend(prefixes(hosts, &[party]).iter().map(|prefix| rate(prefix, Rate::Outgoing)));
+        rates.push(rate(&Number::ported(party), Rate::Ported));
     }
     format!(
         "[[tariff]]\nname = '{}'\ncurrency = 'EUR'\nincrements = [1, 1]\nrates = [{}]\n",
@@ -254,6 +252,7 @@ fn gateway(hosts: &Hosts, [device, broken]: [Device; 2], parties: &[Party]) -> S
         targets.insert(0, hosts.uri(broken, ""));
     }
     let mut prefixes = prefixes(hosts, parties);
+    prefixes.push(Number::ported(parties[0]));
     let mut route = format!(
         "[[route]]\nname = '{name}'\ntenant = '{tenant}'\nprefixes = {prefixes:?}\ngateways = ['{name}']\n"
     );
@@ -263,10 +262,11 @@ fn gateway(hosts: &Hosts, [device, broken]: [Device; 2], parties: &[Party]) -> S
     if device == Device::Carrier {
         prefixes.push("112".to_owned());
     }
+    let address = hosts.address(device).ip();
     let mode = if hosts.has(Feature::Direct) { "direct" } else { "anchored" };
     format!(
         "{route}[[gateway]]\nname = '{name}'\ntenant = '{tenant}'\ntargets = {targets:?}\nprefixes = {prefixes:?}\n\
-         outbound.number_parameters = ['npdi', 'rn']\nmedia.mode = '{mode}'\n{}",
+         networks = ['{address}']\noutbound.number_parameters = ['npdi', 'rn']\nmedia.mode = '{mode}'\n{}",
         party_settings(features)
     )
 }

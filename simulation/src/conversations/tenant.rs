@@ -220,7 +220,7 @@ impl Tenant {
                 let mut response = agent.response(dialog, 302);
                 response.set(&format!(
                     "Contact: <sip:{number};npdi;rn={}@{}>",
-                    number.ported(),
+                    Number::ported(number.party),
                     self.shared.hosts.address(device)
                 ));
                 agent.send(dialog, &response);

@@ -24,8 +24,10 @@ struct Done {
     affected: BTreeMap<u32, Delivery>,
     /// Calls of which the network has changed bytes.
     corrupted: BTreeSet<u32>,
-    /// Calls of which a message or an open transaction was lost with its connection.
+    /// Calls of which a message was lost with its connection.
     disconnected: BTreeSet<u32>,
+    /// Calls with a transaction that was open when its connection ended.
+    interrupted: BTreeSet<u32>,
     /// Calls for which a target's name had no address, or a wrong one.
     misresolved: BTreeSet<u32>,
     /// Calls for which a node sent a message into a connection that the peer had lost.
@@ -129,9 +131,19 @@ impl Effects {
         }
     }
 
-    /// A message of a call was lost with its connection, or a request sent on it gets no response.
+    /// A message of a call was lost with its connection.
     pub fn lose(&self, number: u32) {
         self.lock().disconnected.insert(number);
+    }
+
+    /// A connection has ended while a request of a call on it had no final response.
+    pub fn interrupt(&self, number: u32) {
+        self.lock().interrupted.insert(number);
+    }
+
+    /// Whether a transaction of a call was open when its connection ended.
+    pub fn is_interrupted(&self, number: u32) -> bool {
+        self.lock().interrupted.contains(&number)
     }
 
     /// Records that a node sent a message of a call into a connection that the peer had lost.
@@ -184,7 +196,9 @@ impl Effects {
     /// Whether a fault of the network has affected any message of a call, with or without harm.
     pub fn is_affected(&self, number: u32) -> bool {
         let done = self.lock();
-        done.affected.contains_key(&number) || done.disconnected.contains(&number)
+        done.affected.contains_key(&number)
+            || done.disconnected.contains(&number)
+            || done.interrupted.contains(&number)
     }
 
     /// The time that the messages of a call have lost in the network. Checks add it to their deadlines.

@@ -5,7 +5,7 @@
 pub enum Exception {
     /// A datagram of the call never arrived, or over 2 s after its first copy was sent.
     HarmedMessage,
-    /// A message or an open transaction of the call was lost with its connection.
+    /// A message of the call was lost with its connection.
     ConnectionLost,
     /// The network changed bytes of the call.
     CorruptedMessage,
@@ -19,7 +19,7 @@ pub enum Exception {
     SeveralAnswers,
     /// A party forbids the re-INVITE that would have moved the call off a lost or stopping node.
     ReinviteForbidden,
-    /// The call was redirected in a world where a trunk's rules decide about each Contact.
+    /// A 3xx had an untrusted Contact, which a trunk's rules and limits decide about.
     RedirectReauthorized,
     /// The call's shard lost most of its disks before it reported the call.
     ShardLost,
@@ -31,12 +31,14 @@ pub enum Exception {
     Unavailable,
     /// A node was lost after it committed a refusal, and before it sent or acknowledged it.
     RefusalLost,
-    /// A retransmitted INVITE got another response after a refusal that was lost or never committed.
+    /// A retransmitted INVITE got another response after a refusal that was lost or uncommitted, or another tag after its ACK.
     RefusalNotRepeated,
     /// A callee got its BYE before its ACK, after a CANCEL, a lost lease or a delay in the network.
     ByeBeforeAck,
     /// A callee answered an abandoned attempt whose node was lost. It got no ACK, or one without credentials.
     LateAnswer,
+    /// A peer timed out after a connection ended under an open transaction of the call.
+    TransactionInterrupted,
     /// A TCP peer sent a request while a node accepted no connections.
     ConnectionRefused,
     /// A BYE or re-INVITE got 481, because the call had just ended at its other end or in a takeover.
@@ -61,7 +63,7 @@ pub enum Exception {
 
 impl Exception {
     /// Every exception.
-    pub const ALL: [Exception; 27] = [
+    pub const ALL: [Exception; 28] = [
         Exception::HarmedMessage,
         Exception::ConnectionLost,
         Exception::CorruptedMessage,
@@ -79,6 +81,7 @@ impl Exception {
         Exception::RefusalNotRepeated,
         Exception::ByeBeforeAck,
         Exception::LateAnswer,
+        Exception::TransactionInterrupted,
         Exception::ConnectionRefused,
         Exception::RequestAfterEnd,
         Exception::DigitInFault,
@@ -111,6 +114,7 @@ impl Exception {
             Exception::RefusalNotRepeated => "refusal-not-repeated",
             Exception::ByeBeforeAck => "bye-before-ack",
             Exception::LateAnswer => "late-answer",
+            Exception::TransactionInterrupted => "transaction-interrupted",
             Exception::ConnectionRefused => "connection-refused",
             Exception::RequestAfterEnd => "request-after-end",
             Exception::DigitInFault => "digit-in-fault",

@@ -51,7 +51,10 @@ impl OneFinal {
         // answered call stays answered. An isolated node refuses on its own address a call that may be admitted later,
         // and then ends.
         // A stateless 503 is forgotten with its process: another may admit a late retransmission.
-        if differs && (refusable && *first >= 300 || *first == 503 && is_stateless(tag)) {
+        // A copy of the INVITE that arrives after the ACK gets the same refusal under another tag.
+        let is_late_copy =
+            *first == status && message.number.is_some_and(|number| self.effects.is_affected(number));
+        if differs && ((refusable || is_late_copy) && *first >= 300 || *first == 503 && is_stateless(tag)) {
             self.effects.except(message.number?, Exception::RefusalNotRepeated);
             return None;
         }

@@ -159,6 +159,7 @@ fn is_planned(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
     let Some((at, how)) = &end.ended else { return false };
     match how {
         Outcome::Completed | Outcome::Cancelled | Outcome::Declined | Outcome::Challenged => true,
+        Outcome::Refused(504) if has_no_address(story, judged) => true,
         // Another invariant checks refusals by limits.
         Outcome::Refused(_) => {
             is_calling_end(end, story) && (judged.limited || story.callees.iter().any(has_refused))
@@ -201,6 +202,7 @@ fn exception_for_timeout(
 ) -> Option<Exception> {
     let declined = story.callees.iter().any(has_refused);
     match awaited {
+        _ if judged.effects.is_interrupted(judged.number) => Some(Exception::TransactionInterrupted),
         _ if is_unspoken(end, at, judged) => Some(Exception::RefusalLost),
         _ if is_crossed(end, story, judged) => Some(Exception::ByeBeforeAck),
         "final after CANCEL" if declined && died_amid(story, judged, at) => Some(Exception::RefusalLost),
@@ -252,6 +254,15 @@ fn exception_for_violation(
 fn is_challenge(violation: &Violation, judged: &Judged<'_>) -> bool {
     *violation == Violation::UnexpectedResponse { status: 403, method: "INVITE" }
         && judged.plan.variety.accounts.is_some_and(|accounts| accounts.challenges)
+}
+
+/// Whether 504 is the right response: the call reached no callee, and DNS really had no address for its target.
+fn has_no_address(story: &Story, judged: &Judged<'_>) -> bool {
+    let removes_address =
+        |fault: &Fault| matches!(fault.kind, Kind::DnsEmpty | Kind::DnsNxdomain) && overlaps(story, fault);
+    story.callees.is_empty()
+        && judged.effects.is_misresolved(judged.number)
+        && judged.plan.faults.iter().any(removes_address)
 }
 
 /// Whether a fault was under way while a call was.

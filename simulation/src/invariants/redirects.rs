@@ -208,7 +208,8 @@ impl Redirected {
 
     /// The exception that lets a call pass over the best Contact of a 3xx, if any.
     fn exception(&self, number: u32) -> Option<Exception> {
-        if self.forwards {
+        let mut contacts = self.calls.get(&number)?.asked.iter().flat_map(|asked| &asked.moved);
+        if self.forwards && contacts.any(|contact| fate(contact) == Fate::Strange) {
             return Some(Exception::RedirectReauthorized);
         }
         let unresolved = self.effects.is_misresolved(number).then_some(Exception::Unresolved);

@@ -161,6 +161,7 @@ impl Actor for CallActor {
                 state.begin = Some((context, Begin::Arrival(arrival)));
                 self.spawn_task("inquiry", &state.tasks, look_up(me.clone(), findings, slow));
             }
+            None => assert!(state.call.is_some(), "a passivated call has its machine"),
             begin => {
                 state.begin = begin;
                 self.make(&me, state);
