@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 
 use machine::Rng;
+use peer::Manner;
 use trunk::settings::{HostPattern, Redirect, Untrusted};
 use trunk::{Name, Resource, Trunk};
 
@@ -115,7 +116,9 @@ fn contacts(plan: &Plan, me: usize) -> Vec<String> {
     let callee = |place: usize, more: &str, q: &str| {
         at(&plan::callee(place).to_string(), &format!("{}{more}", over(place)), q)
     };
-    let others = (plan.gateways()..callees(plan)).chain(0..plan.gateways()).filter(|place| *place != me);
+    // A callee that checks credentials knows only the account of its own gateway.
+    let gateways = if plan.variety.manners.has(Manner::Challenge) { 0 } else { plan.gateways() };
+    let others = (plan.gateways()..callees(plan)).chain(0..gateways).filter(|place| *place != me);
     let others: Vec<usize> = others.collect();
     let near = others.first().copied().unwrap_or(me);
     let far = others.get(1).copied().unwrap_or(near);

@@ -1,12 +1,13 @@
 //! I-35: an account's digest credentials go only to its gateway's targets, for their realm. A password is never sent.
+//! A trusted Contact to which a gateway has redirected a call is a target of that gateway, for that call.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::{Invariant, Sent};
 use crate::accounts::{self, Accounts, CANARY, REALM, field};
 use crate::plan::{self, Plan};
-use crate::sip_text::headers;
+use crate::sip_text::{Start, headers};
 
 /// I-35 on the wire.
 #[derive(Debug)]
@@ -15,6 +16,8 @@ pub struct NoLeak {
     owners: BTreeMap<String, IpAddr>,
     /// The registrar's accounts: their realm is known.
     registered: Vec<String>,
+    /// The calls that were redirected, each with the callee that did it.
+    redirected: BTreeSet<(u32, IpAddr)>,
 }
 
 impl NoLeak {
@@ -27,7 +30,13 @@ impl NoLeak {
             let callees = 0..plan.gateways();
             owners.extend(callees.map(|place| (accounts::at_callee(place), plan::callee(place).ip())));
         }
-        NoLeak { owners, registered }
+        NoLeak { owners, registered, redirected: BTreeSet::new() }
+    }
+
+    /// Whether the account's own callee has redirected this call, and `to` is in the network that gateways trust.
+    fn follows_redirect(&self, number: Option<u32>, to: IpAddr, proof: &str) -> bool {
+        let owner = field(proof, "username").and_then(|username| self.owners.get(username)).copied();
+        plan::is_callee(to) && number.zip(owner).is_some_and(|key| self.redirected.contains(&key))
     }
 
     /// Checks credentials that are sent to an address, and returns the violation, if any.
@@ -55,15 +64,21 @@ impl Invariant for NoLeak {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         if sent.life.node() == 0 {
+            let message = sent.message?;
+            if matches!(message.start, Start::Response(300..400)) {
+                self.redirected.insert((message.number?, sent.from.ip()));
+            }
             return None;
         }
         if sent.bytes.windows(CANARY.len()).any(|window| window == CANARY.as_bytes()) {
             return Some(format!("{} is told a password", sent.to));
         }
-        sent.message?;
+        let number = sent.message?.number;
         let proofs =
             ["Authorization", "Proxy-Authorization"].into_iter().flat_map(|name| headers(sent.bytes, name));
-        proofs.into_iter().find_map(|proof| self.leaks(sent.to.ip(), proof))
+        proofs
+            .filter(|proof| !self.follows_redirect(number, sent.to.ip(), proof))
+            .find_map(|proof| self.leaks(sent.to.ip(), proof))
     }
 }
 
@@ -75,7 +90,7 @@ mod tests {
     fn i35_a_proof_that_goes_astray_or_is_for_another_realm_is_found() {
         let ip = |last: u8| IpAddr::from([10, 0, 4, last]);
         let owners = [("acct-1".to_owned(), ip(1)), ("callee-0".to_owned(), ip(2))].into();
-        let no_leak = NoLeak { owners, registered: vec!["acct-1".into()] };
+        let no_leak = NoLeak { owners, registered: vec!["acct-1".into()], redirected: BTreeSet::new() };
         let proof =
             |username: &str, realm: &str| format!("Digest username=\"{username}\", realm=\"{realm}\"");
         assert_eq!(no_leak.leaks(ip(1), &proof("acct-1", REALM)), None);

@@ -70,7 +70,9 @@ impl CountedOnce {
         is_linked: bool,
     ) {
         self.seen.insert(number);
-        let is_emergency = number_in(to.as_bytes()).is_some_and(|it| self.variety.is_emergency(it));
+        // A redirect forwards an emergency call to a longer number, which is an ordinary one.
+        let is_emergency =
+            !is_linked && number_in(to.as_bytes()).is_some_and(|it| self.variety.is_emergency(it));
         // The attempts of a call that was lost with its shard are unknown.
         if (has_tried || reason.ends_with("lost with most of its nodes"))
             && !is_emergency
