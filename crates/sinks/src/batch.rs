@@ -4,7 +4,7 @@ use serde_json::Value;
 
 /// Some records, at least one.
 #[derive(Debug)]
-pub(crate) struct Batch {
+pub struct Batch {
     lines: Vec<u8>,
     /// The number of the first one.
     pub(crate) first: u64,
@@ -38,7 +38,7 @@ impl Batch {
     }
 
     /// One JSON object a line.
-    pub(crate) fn as_lines(&self) -> &[u8] {
+    pub fn as_lines(&self) -> &[u8] {
         &self.lines
     }
 

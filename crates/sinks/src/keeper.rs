@@ -1,14 +1,12 @@
-//! The thread that tracks which sinks this node delivers to, and one delivery thread per sink.
+//! Tracks which sinks this node delivers to, and runs one worker per sink.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use cluster::{SinkReport, SinkStep};
-use env::Clock;
+use machine::museum::planted;
 use machine::{Instant, Machine};
 use node::NodeHandle;
 use trunk::{Destination, Name, Sink};
@@ -16,54 +14,12 @@ use trunk::{Destination, Name, Sink};
 use crate::batch::Batch;
 use crate::delivery::{Delivery, Input, Output};
 use crate::files::Files;
-use crate::{Door, open};
+use crate::{Client, Host, Worker};
 
-/// The environment of deliveries.
-#[derive(Clone)]
-pub struct Options {
-    /// The time.
-    pub clock: Arc<dyn Clock>,
-    /// The CAs for webhooks' certificates, in PEM form.
-    pub authorities: Arc<[u8]>,
-}
-
-/// The deliveries of one node. They end when this is dropped, which takes `GOODBYE` at most.
-pub struct Deliveries {
-    stop: Arc<AtomicBool>,
-    keeper: Option<JoinHandle<()>>,
-}
-
-impl Deliveries {
-    /// Begins them.
-    ///
-    /// # Errors
-    /// The system gives no thread.
-    pub fn start(node: NodeHandle, options: Options) -> io::Result<Deliveries> {
-        let stop: Arc<AtomicBool> = Arc::default();
-        let mut keeper =
-            Keeper { node, options, stop: stop.clone(), tasks: BTreeMap::new(), left: BTreeSet::new() };
-        // This must happen before old records are removed.
-        keeper.spare();
-        let keeper = thread::Builder::new().name("banyan-sinks".to_owned()).spawn(move || keeper.run())?;
-        Ok(Deliveries { stop, keeper: Some(keeper) })
-    }
-}
-
-impl Drop for Deliveries {
-    fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-        if let Some(keeper) = self.keeper.take() {
-            keeper.thread().unpark();
-            // A panic of the thread needs no further handling.
-            let _ = keeper.join();
-        }
-    }
-}
-
-struct Keeper {
+/// Starts and stops the deliveries of one node.
+pub struct Keeper {
     node: NodeHandle,
-    options: Options,
-    stop: Arc<AtomicBool>,
+    host: Arc<dyn Host>,
     tasks: BTreeMap<Name, Task>,
     /// Sinks that other nodes deliver to, and whose local leftovers are finished.
     left: BTreeSet<Name>,
@@ -73,7 +29,7 @@ struct Keeper {
 struct Task {
     duty: Duty,
     stop: Arc<AtomicBool>,
-    thread: JoinHandle<()>,
+    worker: Box<dyn Worker>,
 }
 
 /// A sink to deliver to, and its incarnation.
@@ -84,16 +40,24 @@ struct Duty {
 }
 
 impl Keeper {
-    fn run(&mut self) {
-        while !self.stop.load(Ordering::Relaxed) {
+    /// Protects the records that sinks lack. Call it before old records are removed.
+    pub fn new(node: NodeHandle, host: Arc<dyn Host>) -> Keeper {
+        let keeper = Keeper { node, host, tasks: BTreeMap::new(), left: BTreeSet::new() };
+        keeper.spare();
+        keeper
+    }
+
+    /// Follows the cluster state until `stop` is set.
+    pub async fn run(mut self, stop: Arc<AtomicBool>) {
+        while !stop.load(Ordering::Relaxed) {
             self.look();
             self.spare();
-            thread::park_timeout(LOOK);
+            self.host.pause(LOOK).await;
         }
         self.tasks.values().for_each(Task::end);
-        let end = self.options.clock.now() + GOODBYE;
-        while self.tasks.values().any(|task| !task.thread.is_finished()) && self.options.clock.now() < end {
-            thread::park_timeout(STEP);
+        let end = self.host.clock().now() + GOODBYE;
+        while self.tasks.values().any(|task| !task.worker.is_finished()) && self.host.clock().now() < end {
+            self.host.pause(STEP).await;
         }
     }
 
@@ -128,7 +92,7 @@ impl Keeper {
             (duties, others)
         });
         // A stopping task stays listed until it has finished, so that two never deliver to one sink.
-        self.tasks.retain(|_, task| !task.thread.is_finished());
+        self.tasks.retain(|_, task| !task.worker.is_finished());
         self.tasks
             .iter()
             .filter(|(name, task)| duties.get(*name) != Some(&task.duty))
@@ -148,14 +112,14 @@ impl Keeper {
         let stop: Arc<AtomicBool> = Arc::default();
         let work = Work {
             node: self.node.clone(),
-            options: self.options.clone(),
+            host: self.host.clone(),
             duty: duty.clone(),
             stop: stop.clone(),
-            door: None,
+            client: None,
             failure: None,
         };
-        match thread::Builder::new().name(format!("sink {name}")).spawn(move || work.run()) {
-            Ok(thread) => drop(self.tasks.insert(name, Task { duty, stop, thread })),
+        match self.host.spawn(format!("sink {name}"), Box::pin(work.run())) {
+            Ok(worker) => drop(self.tasks.insert(name, Task { duty, stop, worker })),
             Err(error) => tracing::warn!(sink = %name, %error, "nothing is delivered: no thread"),
         }
     }
@@ -176,44 +140,46 @@ impl Keeper {
 impl Task {
     fn end(&self) {
         self.stop.store(true, Ordering::Relaxed);
-        self.thread.thread().unpark();
+        self.worker.wake();
     }
 }
 
-/// The delivery to one sink, on its thread.
+/// The delivery to one sink.
 struct Work {
     node: NodeHandle,
-    options: Options,
+    host: Arc<dyn Host>,
     duty: Duty,
     stop: Arc<AtomicBool>,
-    door: Option<Box<dyn Door>>,
+    client: Option<Box<dyn Client>>,
     /// The last failure that was logged.
     failure: Option<String>,
 }
 
 impl Work {
-    fn run(mut self) {
-        node::world::step_behind_calls();
+    async fn run(mut self) {
         let name = &self.duty.sink.name;
         let Some(known) = self.node.cluster().read(|state| state.sink(name).map(|it| it.delivered)) else {
             return;
         };
         let mut delivery = Delivery::start(self.now(), known);
+        if planted("sink-backlog-skipped") {
+            delivery = Delivery::start(self.now(), self.node.cluster().read(cluster::State::cdrs_made));
+        }
         while !self.stop.load(Ordering::Relaxed) {
             delivery.handle_timeout(self.now());
             while let Some(output) = delivery.poll_output() {
                 match output {
                     Output::Deliver { after, max_bytes } => {
-                        if let Some(input) = self.deliver(after, max_bytes) {
+                        if let Some(input) = self.deliver(after, max_bytes).await {
                             delivery.handle(self.now(), self.lost(after).unwrap_or(input));
                         }
                     }
-                    Output::Reach => delivery.handle(self.now(), self.reach()),
+                    Output::Reach => delivery.handle(self.now(), self.reach().await),
                     other => self.tell(other),
                 }
             }
             let due = delivery.poll_timeout().unwrap_or_else(|| self.now());
-            thread::park_timeout(due.since(self.now()));
+            self.host.pause(due.since(self.now())).await;
         }
         delivery.end(self.now());
         while let Some(output) = delivery.poll_output() {
@@ -222,14 +188,14 @@ impl Work {
     }
 
     fn now(&self) -> Instant {
-        self.options.clock.now()
+        self.host.clock().now()
     }
 
     /// Delivers the records after `after`; `None` if it was stopped while waiting for the right to send.
-    fn deliver(&mut self, after: u64, max_bytes: usize) -> Option<Input> {
+    async fn deliver(&mut self, after: u64, max_bytes: usize) -> Option<Input> {
         // Without a majority, another node may be the deliverer.
         while !self.node.cluster().may_send() {
-            thread::park_timeout(STEP);
+            self.host.pause(STEP).await;
             if self.stop.load(Ordering::Relaxed) {
                 return None;
             }
@@ -237,11 +203,11 @@ impl Work {
         if self.stop.load(Ordering::Relaxed) {
             return None;
         }
-        Some(self.put(after, max_bytes).unwrap_or_else(|why| self.failed(&why)))
+        Some(self.put(after, max_bytes).await.unwrap_or_else(|why| self.failed(&why)))
     }
 
     fn failed(&mut self, why: &str) -> Input {
-        match self.door.as_mut().and_then(|door| door.take_limit()) {
+        match self.client.as_mut().and_then(|client| client.take_limit()) {
             Some(limit) => Input::Limited(clean(why), limit),
             None => Input::Failed(clean(why)),
         }
@@ -249,27 +215,28 @@ impl Work {
 
     /// Whether a new connection has shown that the sink lacks records which it had taken.
     fn lost(&mut self, delivered: u64) -> Option<Input> {
-        let newest = self.door.as_mut()?.take_newest().filter(|newest| *newest < delivered)?;
+        let newest = self.client.as_mut()?.take_newest().filter(|newest| *newest < delivered)?;
         tracing::warn!(sink = %self.duty.sink.name, newest, delivered, "the sink has lost records: they are delivered again");
         Some(Input::Lost(newest))
     }
 
-    fn reach(&mut self) -> Input {
+    async fn reach(&mut self) -> Input {
         // The sink was opened by the preceding empty delivery.
-        let reached = self.door.as_mut().map_or(Ok(()), |door| door.reach());
+        let Some(client) = &mut self.client else { return Input::Reached };
+        let reached = client.reach().await;
         reached.map_or_else(|why| Input::Failed(clean(&why)), |()| Input::Reached)
     }
 
-    fn put(&mut self, after: u64, max_bytes: usize) -> Result<Input, String> {
+    async fn put(&mut self, after: u64, max_bytes: usize) -> Result<Input, String> {
         let cluster = self.node.cluster();
-        let door = match &mut self.door {
-            Some(door) => door,
+        let client = match &mut self.client {
+            Some(client) => client,
             None => {
                 let sink = self.node.open_sink(&self.duty.sink).ok_or(SEALED)?;
-                self.door.insert(open(&sink, cluster.node().0, &self.options.authorities)?)
+                self.client.insert(self.host.open(&sink, cluster.node().0)?)
             }
         };
-        let now = self.options.clock.wall();
+        let now = self.host.clock().wall();
         let lines = if self.duty.sink.is_for_alerts() {
             cluster.read(|state| state.alerts_after(after, max_bytes))
         } else if cluster.read(cluster::State::cdrs_made) > after {
@@ -278,8 +245,14 @@ impl Work {
             Vec::new()
         };
         match Batch::new(lines) {
-            Some(batch) => door.deliver(&batch, now).map(|()| Input::Delivered(batch.last)),
-            None => door.rest(now).map(|()| Input::Nothing),
+            Some(batch) => {
+                let result = client.deliver(&batch, now).await;
+                if planted("failed-batch-skipped") {
+                    return Ok(Input::Delivered(batch.last));
+                }
+                result.map(|()| Input::Delivered(batch.last))
+            }
+            None => client.rest(now).map(|()| Input::Nothing),
         }
     }
 
@@ -299,7 +272,7 @@ impl Work {
                     tracing::warn!(%sink, why, "the sink takes no call detail records; they are kept");
                     self.failure = Some(why.clone());
                 }
-                SinkStep::Failed { why, at: self.options.clock.wall() }
+                SinkStep::Failed { why, at: self.host.clock().wall() }
             }
         };
         self.node.cluster().note_sink(SinkReport { sink, born: self.duty.born, step });

@@ -9,20 +9,24 @@
 mod batch;
 pub mod delivery;
 mod files;
+mod host;
 mod http;
 mod kafka;
 mod keeper;
 pub mod otlp;
 mod postgres;
 mod retry_after;
+mod threads;
 mod tls;
 
 use machine::WallTime;
 use trunk::{Destination, Secret, Sink};
 
-use crate::batch::Batch;
+pub use crate::batch::Batch;
 use crate::delivery::Limit;
-pub use crate::keeper::{Deliveries, Options};
+pub use crate::host::{Client, Host, Worker};
+pub use crate::keeper::Keeper;
+pub use crate::threads::{Deliveries, Options};
 use crate::tls::Trust;
 
 /// The way into one sink. Its methods block, but never for longer than [`PATIENCE`] and some.
@@ -78,4 +82,4 @@ fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn Door>, Str
 }
 
 /// The timeout for one batch.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+pub const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);

@@ -1,0 +1,66 @@
+//! The seam between the export logic and what it runs on: threads and real sinks, or the simulation's tasks and models.
+
+use std::io;
+use std::time::Duration;
+
+use env::{BoxFuture, Clock};
+use machine::WallTime;
+use trunk::Sink;
+
+use crate::batch::Batch;
+use crate::delivery::Limit;
+
+/// The environment of one node's deliveries.
+pub trait Host: Send + Sync + 'static {
+    /// The node's clock.
+    fn clock(&self) -> &dyn Clock;
+
+    /// Runs `work` beside everything else. It awaits only futures of this host and of its clients.
+    ///
+    /// # Errors
+    /// The system gives no thread.
+    fn spawn(&self, name: String, work: BoxFuture<'static, ()>) -> io::Result<Box<dyn Worker>>;
+
+    /// Waits until the calling worker is woken, for `at_most` at most. It may return earlier.
+    fn pause(&self, at_most: Duration) -> BoxFuture<'_, ()>;
+
+    /// Opens a sink whose passwords are decrypted.
+    ///
+    /// # Errors
+    /// Its settings can't be used.
+    fn open(&self, sink: &Sink, node: u64) -> Result<Box<dyn Client>, String>;
+}
+
+/// Work that a host runs.
+pub trait Worker: Send + Sync {
+    /// Ends its current or next pause.
+    fn wake(&self);
+
+    /// Whether it has ended.
+    fn is_finished(&self) -> bool;
+}
+
+/// The client of one sink. An error is a message for the operator.
+pub trait Client: Send {
+    /// Writes records. After `Ok` all are durable in the sink; after an error it may have any of them.
+    fn deliver<'a>(&'a mut self, batch: &'a Batch, now: WallTime) -> BoxFuture<'a, Result<(), String>>;
+
+    /// Probes the sink.
+    fn reach(&mut self) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Finishes completed work while no record waits.
+    ///
+    /// # Errors
+    /// The next delivery would fail.
+    fn rest(&mut self, _now: WallTime) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// The number of the sink's newest record, once after each new connection, if the sink can report it.
+    fn take_newest(&mut self) -> Option<u64> {
+        None
+    }
+
+    /// The limit that the sink named with its last failure.
+    fn take_limit(&mut self) -> Option<Limit>;
+}

@@ -1,0 +1,120 @@
+//! The production host: one thread for the keeper and one for each sink. Its futures block their thread, and are never
+//! pending.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use env::{BoxFuture, Clock};
+use futures::FutureExt as _;
+use machine::WallTime;
+use node::NodeHandle;
+use trunk::Sink;
+
+use crate::batch::Batch;
+use crate::delivery::Limit;
+use crate::{Client, Door, Host, Keeper, Worker};
+
+/// The environment of deliveries.
+#[derive(Clone)]
+pub struct Options {
+    /// The time.
+    pub clock: Arc<dyn Clock>,
+    /// The CAs for webhooks' certificates, in PEM form.
+    pub authorities: Arc<[u8]>,
+}
+
+/// The deliveries of one node. They end when this is dropped, which takes `GOODBYE` at most.
+pub struct Deliveries {
+    stop: Arc<AtomicBool>,
+    keeper: Option<JoinHandle<()>>,
+}
+
+impl Deliveries {
+    /// Begins them.
+    ///
+    /// # Errors
+    /// The system gives no thread.
+    pub fn start(node: NodeHandle, options: Options) -> io::Result<Deliveries> {
+        let stop: Arc<AtomicBool> = Arc::default();
+        let work = Keeper::new(node, Arc::new(Threads(options))).run(stop.clone());
+        let keeper = thread::Builder::new().name("banyan-sinks".to_owned()).spawn(move || complete(work))?;
+        Ok(Deliveries { stop, keeper: Some(keeper) })
+    }
+}
+
+impl Drop for Deliveries {
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
+        if let Some(keeper) = self.keeper.take() {
+            keeper.thread().unpark();
+            // A panic of the thread needs no further handling.
+            let _ = keeper.join();
+        }
+    }
+}
+
+struct Threads(Options);
+
+impl Host for Threads {
+    fn clock(&self) -> &dyn Clock {
+        &*self.0.clock
+    }
+
+    fn spawn(&self, name: String, work: BoxFuture<'static, ()>) -> io::Result<Box<dyn Worker>> {
+        let thread = thread::Builder::new().name(name).spawn(move || {
+            node::world::step_behind_calls();
+            complete(work);
+        })?;
+        Ok(Box::new(thread))
+    }
+
+    fn pause(&self, at_most: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move { thread::park_timeout(at_most) })
+    }
+
+    fn open(&self, sink: &Sink, node: u64) -> Result<Box<dyn Client>, String> {
+        Ok(Box::new(BlockingClient(crate::open(sink, node, &self.0.authorities)?)))
+    }
+}
+
+impl Worker for JoinHandle<()> {
+    fn wake(&self) {
+        self.thread().unpark();
+    }
+
+    fn is_finished(&self) -> bool {
+        JoinHandle::is_finished(self)
+    }
+}
+
+struct BlockingClient(Box<dyn Door>);
+
+impl Client for BlockingClient {
+    fn deliver<'a>(&'a mut self, batch: &'a Batch, now: WallTime) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move { self.0.deliver(batch, now) })
+    }
+
+    fn reach(&mut self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move { self.0.reach() })
+    }
+
+    fn rest(&mut self, now: WallTime) -> Result<(), String> {
+        self.0.rest(now)
+    }
+
+    fn take_newest(&mut self) -> Option<u64> {
+        self.0.take_newest()
+    }
+
+    fn take_limit(&mut self) -> Option<Limit> {
+        self.0.take_limit()
+    }
+}
+
+/// Runs work without an executor, since the clients of PostgreSQL and Kafka enter their own.
+fn complete(work: impl Future<Output = ()>) {
+    work.now_or_never().expect("the futures of this host are never pending");
+}
