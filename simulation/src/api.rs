@@ -38,6 +38,8 @@ pub struct Response {
     pub status: u16,
     /// Its body. Bytes that are not UTF-8 are replaced.
     pub body: String,
+    /// Its body as it was sent.
+    pub bytes: Vec<u8>,
 }
 
 impl Api {
@@ -81,6 +83,7 @@ impl Api {
             Some(Response {
                 status: response.status().as_u16(),
                 body: String::from_utf8_lossy(response.body()).into_owned(),
+                bytes: response.into_body(),
             })
         })
     }

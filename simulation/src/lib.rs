@@ -6,12 +6,14 @@
 pub mod accounts;
 pub mod agent;
 pub mod api;
+mod backup;
 mod branches;
 pub mod conversations;
 pub mod deployment;
 mod disk;
 mod eavesdropper;
 mod entropy;
+mod export;
 pub mod fault;
 mod frames;
 mod guards;

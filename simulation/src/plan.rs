@@ -435,7 +435,7 @@ impl Plan {
             self.variety.redirects.and_then(|it| it.trunk(self.prepaid().is_some())).into_iter().chain(help);
         let paid = self.prepaid().into_iter().flat_map(Prepaid::resources);
         let all = [Resource::Trunk(Box::new(pbx))].into_iter().chain(forwarder).chain(carriers).chain(more);
-        let all = all.chain(paid);
+        let all = all.chain(paid).chain(self.deployment.sinks.then(crate::export::resource));
         // Convert passwords to the form in which a node stores them.
         let seal = auth::Seal::new(&SECRET);
         let mut all: Vec<Resource> =

@@ -15,6 +15,7 @@ use trunk::Name;
 use trunk::settings::PortRange;
 
 use crate::accounts::{self, Settled};
+use crate::backup::{self, Backup};
 use crate::branches::Branches;
 use crate::conversations::Played;
 use crate::eavesdropper::{self, Eavesdropper};
@@ -214,6 +215,7 @@ fn world(plan: &Plan, lines: bool) -> World {
     let floats = (0..guarded).flat_map(|place| plan.deployment.bound(plan::home(place)));
     let mut world = World::with((plan.seed, plan.timing), lines, floats);
     world.threads = plan.threads;
+    world.kernel_relay = plan.deployment.kernel_relay;
     world.wire.deploy(plan.deployment);
     world
 }
@@ -295,6 +297,7 @@ fn once_more(members: &Members, oracle: &Oracle, at: Instant) -> Vec<(String, u6
 /// Faults, then calm, healing, a probe of what survived, and the end of all calls.
 async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures) {
     let clock = site.world.clock.clone();
+    site.backup = Backup::prepare(site.plan, site.members).await;
     site.pass(plan::FIRST - STEP).await;
     let before = tasks(site);
     perform(site).await;
@@ -346,6 +349,8 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
         site.oracle.found(clock.now(), HEALS, format!("when all calls had ended: {left}"));
     }
     figures.conversations = site.conversations.judge(site.world, site.members, site.oracle);
+    crate::export::judge(site).await;
+    backup::judge(site).await;
     peer_state.wish.set(Wish::Leave);
 }
 

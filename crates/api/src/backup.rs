@@ -73,6 +73,11 @@ pub(crate) async fn restore(
             done["trunks_with_passwords"] = trunks.into();
         }
     }
+    if machine::museum::planted("only-resources-restored") {
+        let resources = Kind::ALL.iter().flat_map(|kind| backup.resources().all(*kind)).collect();
+        node.cluster().put(resources).await;
+        return Ok(Json(done));
+    }
     match large::decided(&node, node.cluster().restore(backup)).await? {
         Some(Ok(())) => {
             caller.note(&node, "restored", "cluster", "backup", None).await;

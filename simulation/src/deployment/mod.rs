@@ -31,6 +31,10 @@ pub struct Deployment {
     pub stir: bool,
     /// Relays give plain streams to the kernel.
     pub kernel_relay: bool,
+    /// Nodes export CDRs to a sink.
+    pub sinks: bool,
+    /// A backup is taken during the faults, and restored into a fresh cluster.
+    pub restore: bool,
 }
 
 impl Deployment {
@@ -46,6 +50,8 @@ impl Deployment {
             nat: draw(),
             stir: draw(),
             kernel_relay: draw(),
+            sinks: draw(),
+            restore: draw(),
         }
     }
 
@@ -133,6 +139,8 @@ impl fmt::Display for Deployment {
             (self.nat, "1:1 NAT"),
             (self.stir, "STIR"),
             (self.kernel_relay, "the kernel relay"),
+            (self.sinks, "a sink"),
+            (self.restore, "a restore"),
         ] {
             if is_on {
                 write!(f, ", {name}")?;

@@ -16,7 +16,9 @@ use node::{NodeHandle, StartError};
 use super::operator::OperatorTask;
 use super::{Fault, Kind, Who, shards};
 use crate::conversations::Conversations;
+use crate::backup::Backup;
 use crate::disk::MemDisk;
+use crate::export::Export;
 use crate::invariants::{Oracle, View};
 use crate::members::Members;
 use crate::network::Latency;
@@ -36,6 +38,10 @@ pub struct Site<'a> {
     pub plan: &'a Plan,
     /// The conversations, which advance as time passes.
     pub conversations: Conversations,
+    /// The CDR export, if the plan has a sink.
+    pub(crate) export: Option<Export>,
+    /// The backup, if the plan has one.
+    pub(crate) backup: Option<Backup>,
     pub(super) works: FuturesUnordered<BoxFuture<'static, Done>>,
     pub(super) rng: Rng,
     /// The nodes affected by each active fault.
@@ -127,6 +133,8 @@ impl<'a> Site<'a> {
         let (stopping, looks) = (BTreeSet::new(), 0);
         Site {
             conversations: Conversations::new(plan, world),
+            export: Export::of(plan, world),
+            backup: None,
             world,
             members,
             oracle,
@@ -162,6 +170,12 @@ impl<'a> Site<'a> {
             self.fire_armed();
             self.bury();
             self.conversations.poll(self.world, self.members);
+            if let Some(export) = &mut self.export {
+                export.step(clock.now(), self.members, self.oracle);
+            }
+            if let Some(backup) = &mut self.backup {
+                backup.step(clock.now(), self.members);
+            }
             let (nodes, up, waiting) = (self.members.alive(), self.members.up(), self.members.waiting());
             let (at, links) = (clock.now(), &*self.world.links);
             self.oracle.look(&View { at, nodes: &nodes, moved: &nodes, up: &up, waiting: &waiting, links });

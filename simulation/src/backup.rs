@@ -1,0 +1,226 @@
+//! A backup that is taken through the API during the faults, and restored into a fresh cluster at the end of the run.
+//!
+//! I-76: every node of that cluster has the resources, block lists, prompts, balances, payments, tokens, users and
+//! registrations of the moment of the backup. It has no call, no CDR and no reserved money.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::{APPLY_VERSION, Balance, State};
+use env::{BoxFuture, Clock as _};
+use futures::FutureExt as _;
+use machine::{Instant, Rng};
+use node::NodeHandle;
+use trunk::{Kind, Money, Word as _};
+
+use crate::api::{Api, Request, Response};
+use crate::fault::Site;
+use crate::plan::{self, FIRST, Plan};
+use crate::{Guards, Latency, Members, Trace, Wire, World};
+
+/// The backup of a world.
+pub(crate) struct Backup {
+    rng: Rng,
+    /// The secret of a token that was made before the faults.
+    token: String,
+    progress: Progress,
+}
+
+enum Progress {
+    Due(Instant),
+    Requested { node: NodeHandle, state: Box<State>, response: BoxFuture<'static, Option<Response>> },
+    Taken { state: Box<State>, file: Vec<u8> },
+    Failed(String),
+}
+
+impl Backup {
+    /// Makes a tenant with a payment and a token, and draws the time of the backup, if the plan has one.
+    pub(crate) async fn prepare(plan: &Plan, members: &Members) -> Option<Backup> {
+        if !plan.deployment.restore {
+            return None;
+        }
+        let (node, api) = members.handle(1).zip(members.api(1)).expect("all nodes are up before the faults");
+        while !node.cluster().read(|state| state.version().has_tokens() && state.version().has_balances()) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        post(&api, "/v1/apply", "[[tenant]]\nname = 'backed-up'\n").await;
+        post(&api, BALANCE, r#"{"id": "INV-1", "amount": "12.50", "currency": "EUR"}"#).await;
+        let made =
+            post(&api, "/v1/tokens", r#"{"name": "backed-up", "role": "read", "tenant": "backed-up"}"#).await;
+        let token = made["secret"].as_str().expect("a new token has a secret").to_owned();
+        let mut rng = Rng::from_u64(plan.seed ^ SALT);
+        let due = FIRST + Duration::from_millis(rng.below(plan.calm.since(FIRST).as_millis() as u64));
+        Some(Backup { rng, token, progress: Progress::Due(due) })
+    }
+
+    /// Asks a node for the backup once it is due. It is asked for again if the node dies, or if its data changes
+    /// during the request, since the expected contents are then unknown.
+    pub(crate) fn step(&mut self, now: Instant, members: &Members) {
+        match &mut self.progress {
+            Progress::Due(due) if *due <= now => {
+                let ids = members.ids();
+                let id = ids[self.rng.below(ids.len() as u64) as usize];
+                if let Some((node, api)) = members.handle(id).zip(members.api(id)) {
+                    let state = Box::new(node.cluster().read(State::clone));
+                    let response = api.send(request("GET", "/v1/backup"));
+                    self.progress = Progress::Requested { node: node.clone(), state, response };
+                }
+            }
+            Progress::Requested { node, state, response } => {
+                let Some(response) = response.now_or_never() else { return };
+                let is_unchanged = node.cluster().read(|after| difference(state, after).is_none());
+                self.progress = match success(response.as_ref()) {
+                    Ok(response) if is_unchanged => {
+                        Progress::Taken { state: state.clone(), file: response.bytes.clone() }
+                    }
+                    Err(why) if response.is_some() => Progress::Failed(why),
+                    Ok(_) | Err(_) => Progress::Due(now),
+                };
+            }
+            Progress::Due(_) | Progress::Taken { .. } | Progress::Failed(_) => {}
+        }
+    }
+
+    /// Restores the backup at one node of a fresh cluster, and checks all of them.
+    async fn restore(self, fresh: &Members) -> Result<(), String> {
+        let (original, file) = match self.progress {
+            Progress::Taken { state, file } => (state, file),
+            Progress::Failed(why) => return Err(format!("the backup fails with {why}")),
+            Progress::Due(_) | Progress::Requested { .. } => return Err("no node gives a backup".to_owned()),
+        };
+        let api = |id| fresh.api(id).expect("the fresh cluster has no faults");
+        let response =
+            api(FRESH[0]).send_bytes(&request("POST", "/v1/restore"), "application/octet-stream", file);
+        success(response.await.as_ref()).map_err(|why| format!("the restore fails with {why}"))?;
+        tokio::time::sleep(REPLICATION).await;
+        for node in fresh.alive() {
+            let id = node.cluster().node().0;
+            if let Some(found) =
+                node.cluster().read(|state| difference(&original, state).or_else(|| leftover(state)))
+            {
+                return Err(format!("after the restore, node {id} has {found}"));
+            }
+            let response =
+                api(id).send(Request { token: Some(self.token.clone()), ..request("GET", BALANCE) }).await;
+            let balance = success(response.as_ref()).map_err(|why| format!("a restored token gets {why}"))?;
+            if !balance.body.contains("\"12.5") {
+                return Err(format!("a tenant has paid 12.50, and has {}", balance.body));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Restores the world's backup, if it has one, and checks the result.
+pub(crate) async fn judge(site: &mut Site<'_>) {
+    let Some(backup) = site.backup.take() else { return };
+    let mut fresh = fresh_cluster(site.plan, site.world).await;
+    if let Err(found) = backup.restore(&fresh).await {
+        site.oracle.found(site.world.clock.now(), CLAUSE, found);
+    }
+    for id in FRESH {
+        fresh.take_away(site.world, id);
+    }
+}
+
+/// Founds a cluster with the plan's domain, key and homes. It has a SIP network of its own, because the first cluster
+/// still holds those homes and registers at the same carriers.
+async fn fresh_cluster(plan: &Plan, world: &mut World) -> Members {
+    let peers = FRESH.map(|node| env::Peer { node, at: SocketAddr::new(plan::node(node), 7000) });
+    let mut configs = Vec::new();
+    for peer in &peers {
+        let mut config = plan.config(peer.node);
+        config.supports = APPLY_VERSION;
+        let cluster = config.cluster.as_mut().expect("the nodes of a plan are a cluster");
+        cluster.peers = peers.to_vec();
+        cluster.shard_size = 0;
+        configs.push((peer.at, 0, config));
+    }
+    let guards = Arc::new(Guards::new(world.clock.clone(), []));
+    let parts = (Latency { min: Duration::ZERO, max: Duration::ZERO }, Arc::default(), guards.clone());
+    let wire = Wire::new(world.clock.clone(), Arc::new(Trace::new(false)), parts, world.rng());
+    let first_wire = std::mem::replace(&mut world.wire, wire);
+    let first_guards = std::mem::replace(&mut world.guards, guards);
+    let fresh = Members::found(world, configs).await.expect("nodes start on empty disks");
+    world.wire = first_wire;
+    world.guards = first_guards;
+    fresh
+}
+
+/// The first part of the data in a backup that differs between two states.
+fn difference(original: &State, copy: &State) -> Option<String> {
+    for kind in Kind::ALL {
+        if original.resources().all(*kind) != copy.resources().all(*kind) {
+            return Some(format!("other resources of the kind {}", kind.word()));
+        }
+    }
+    for tenant in original.resources().tenants.keys() {
+        let [expected, found] = [original, copy].map(|state| {
+            let balance =
+                Balance { reserved: Money(0), ..state.balance(tenant).cloned().unwrap_or_default() };
+            (
+                balance,
+                state.journals().get(tenant).map(|journal| journal.payments.clone()).unwrap_or_default(),
+            )
+        });
+        if expected != found {
+            return Some(format!("{found:?} for {tenant}, not {expected:?}"));
+        }
+    }
+    for (trunk, account, binding) in original.bindings() {
+        // The fixed homes of the first cluster do not exist in the fresh one.
+        let floats = original.home(binding.place.home).is_some_and(|home| home.floating().is_some());
+        let is_kept = copy
+            .bindings_of(trunk, account)
+            .iter()
+            .any(|kept| kept.device == binding.device && kept.expires == binding.expires);
+        if floats && binding.expires > copy.time() && !is_kept {
+            return Some(format!("lost a registration of {trunk}"));
+        }
+    }
+    let parts = [
+        ("block lists", original.resources().blocklists == copy.resources().blocklists),
+        ("prompts", original.prompts() == copy.prompts()),
+        ("tokens", original.tokens().eq(copy.tokens())),
+        ("users", original.users().iter().eq(copy.users().iter())),
+    ];
+    parts.iter().find(|(_, is_equal)| !is_equal).map(|(part, _)| format!("other {part}"))
+}
+
+/// What a restored state has of the first cluster's calls.
+fn leftover(state: &State) -> Option<String> {
+    let balances = state.resources().tenants.keys().filter_map(|tenant| state.balance(tenant));
+    let reserved: u64 = balances.map(|balance| balance.reserved.0).sum();
+    let calls = state.call_counts().all();
+    let cdrs = state.cdrs_made();
+    (calls > 0 || cdrs > 0 || reserved > 0)
+        .then(|| format!("{calls} calls, {cdrs} CDRs and {reserved} millionths reserved"))
+}
+
+fn request(method: &'static str, path: &str) -> Request {
+    Request { method, path: path.to_owned(), token: None, idempotency_key: None, body: String::new() }
+}
+
+async fn post(api: &Api, path: &str, body: &str) -> serde_json::Value {
+    let response = api.send(Request { body: body.to_owned(), ..request("POST", path) }).await;
+    let response = success(response.as_ref()).expect("a valid request before the faults");
+    serde_json::from_str(&response.body).expect("the API responds in JSON")
+}
+
+fn success(response: Option<&Response>) -> Result<&Response, String> {
+    match response {
+        Some(response) if response.status == 200 => Ok(response),
+        Some(response) => Err(format!("{} {}", response.status, response.body)),
+        None => Err("no response".to_owned()),
+    }
+}
+
+const CLAUSE: &str = "I-76 a restored cluster has what was backed up";
+const BALANCE: &str = "/v1/balances/backed-up";
+/// The nodes of the fresh cluster.
+const FRESH: [u64; 3] = [201, 202, 203];
+/// The time in which all of them apply a commit.
+const REPLICATION: Duration = Duration::from_millis(500);
+/// Separates the backup's random stream from all others.
+const SALT: u64 = 0xBAC0_0B00_0000_0076;
