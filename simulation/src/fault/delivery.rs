@@ -28,9 +28,14 @@ impl Delivery {
         self.total_delay += delay;
     }
 
-    /// Whether a message has not arrived, or too late.
+    /// Whether a message has not arrived.
     pub(super) fn is_harmed(&self) -> bool {
-        !self.missing.is_empty() || self.longest_delay > DELAY_MAX
+        !self.missing.is_empty()
+    }
+
+    /// Whether a message arrived so late that a timer may have given up on it.
+    pub(super) fn is_late(&self) -> bool {
+        self.longest_delay > DELAY_MAX
     }
 
     /// The sum of the delays, including the waits for retransmissions.
@@ -47,14 +52,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_timely_copy_of_the_same_message_repairs_a_loss() {
-        for (copy, after_ms, is_harmed) in
-            [(b"BYE", 1_500, false), (b"BYE", 3_500, true), (b"ACK", 500, true)]
+    fn only_a_copy_of_the_same_message_repairs_a_loss() {
+        for (copy, after_ms, is_harmed, is_late) in
+            [(b"BYE", 1_500, false, false), (b"BYE", 3_500, false, true), (b"ACK", 500, true, false)]
         {
             let mut delivery = Delivery::default();
             delivery.lose(Instant::ZERO, b"BYE");
             delivery.deliver(Instant::ZERO + Duration::from_millis(after_ms), copy, Duration::ZERO);
-            assert_eq!(delivery.is_harmed(), is_harmed, "after {after_ms} ms");
+            assert_eq!(
+                (delivery.is_harmed(), delivery.is_late()),
+                (is_harmed, is_late),
+                "after {after_ms} ms"
+            );
         }
     }
 }

@@ -176,7 +176,7 @@ impl Effects {
         self.lock().broken.contains(&line)
     }
 
-    /// Whether the network has harmed a call. A duplicate, a short delay or a loss that was soon repaired is no harm.
+    /// Whether the network has harmed a call. A duplicate, a delay or a loss that was repaired is no harm.
     pub fn is_harmed(&self, number: u32) -> bool {
         self.harm_to(number).is_some()
     }
@@ -191,6 +191,11 @@ impl Effects {
             return Some(Exception::ConnectionLost);
         }
         done.affected.get(&number)?.is_harmed().then_some(Exception::HarmedMessage)
+    }
+
+    /// The exception for a call with a message so late that a target may have been given up, if it has one.
+    pub fn lateness(&self, number: u32) -> Option<Exception> {
+        self.lock().affected.get(&number)?.is_late().then_some(Exception::LateMessage)
     }
 
     /// Whether a fault of the network has affected any message of a call, with or without harm.

@@ -207,7 +207,7 @@ impl NothingEarly {
             }
             // The late answer of an abandoned callee is ended at once, perhaps before the next attempt is sent.
             Promise::Ack if self.effects.is_misresolved(number) => Some(Exception::Unresolved),
-            Promise::Ack => self.effects.harm_or_adoption(number),
+            Promise::Ack => self.effects.harm_or_adoption(number).or(self.effects.lateness(number)),
             _ => None,
         }
     }

@@ -3,7 +3,7 @@
 /// An exception to an invariant. Each is counted by `Effects::except`, and listed in `docs/internals/invariants.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exception {
-    /// A datagram of the call never arrived, or over 2 s after its first copy was sent.
+    /// A datagram of the call was lost, and no retransmission replaced it.
     HarmedMessage,
     /// A message of the call was lost with its connection.
     ConnectionLost,
@@ -19,10 +19,10 @@ pub enum Exception {
     SeveralAnswers,
     /// A party forbids the re-INVITE that would have moved the call off a lost or stopping node.
     ReinviteForbidden,
-    /// A 3xx had an untrusted Contact, which a trunk's rules and limits decide about.
-    RedirectReauthorized,
     /// The call's shard lost most of its disks before it reported the call.
     ShardLost,
+    /// A target was given up, or a refusal forgotten, because a message took over 2 s.
+    LateMessage,
     /// The call was refused, or passed over a target, after a DNS fault gave it no address or a wrong one.
     Unresolved,
     /// The call rang, or a transaction was open, at a node's own address when that node was lost.
@@ -72,8 +72,8 @@ impl Exception {
         Exception::KeptAddress,
         Exception::SeveralAnswers,
         Exception::ReinviteForbidden,
-        Exception::RedirectReauthorized,
         Exception::ShardLost,
+        Exception::LateMessage,
         Exception::Unresolved,
         Exception::FixedHomeLost,
         Exception::Unavailable,
@@ -105,8 +105,8 @@ impl Exception {
             Exception::KeptAddress => "kept-address",
             Exception::SeveralAnswers => "several-answers",
             Exception::ReinviteForbidden => "reinvite-forbidden",
-            Exception::RedirectReauthorized => "redirect-reauthorized",
             Exception::ShardLost => "shard-lost",
+            Exception::LateMessage => "late-message",
             Exception::Unresolved => "unresolved",
             Exception::FixedHomeLost => "fixed-home-lost",
             Exception::Unavailable => "unavailable",

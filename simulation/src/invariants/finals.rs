@@ -114,7 +114,8 @@ impl Invariant for OneFinal {
         let found = match (message.is_final_to_invite(), message.start) {
             (Some(status), _) if is_caller(sent.to.ip()) || sent.is_of_conversation() => {
                 let alone = node_at(sent.from.ip()).is_some() && status >= 300;
-                self.answered(&message, status, alone || self.effects.is_harmed(number))
+                let is_lost = self.effects.is_harmed(number) || self.effects.lateness(number).is_some();
+                self.answered(&message, status, alone || is_lost)
             }
             (None, Start::Request("INVITE")) if is_callee(sent.to.ip()) && message.to_tag.is_empty() => {
                 let (whom, uri) = whom_and_where(sent.bytes)?;

@@ -1,8 +1,7 @@
 //! Invariants on call outcomes as callers and callees see them: I-8 an answered call survives; I-10 and I-11 both legs
 //! end; I-15 a CANCEL that crosses an answer is not billed; I-41 never two rings, never two answers.
 //!
-//! The network may lose the message that ends a call, so a call with a message that never arrived, or much too late, only
-//! has to end.
+//! The network may lose the message that ends a call, so a call with a message that never arrived only has to end.
 //!
 //! A node's own address is lost with it (docs/internals/takeover.md, "Fixed homes"): a call that rang there may end
 //! with 503, and its callee's messages are lost, as is any request that was pending when the node died.
@@ -130,6 +129,8 @@ fn judge_call(story: &Story, judged: &Judged<'_>) -> Verdict {
         // The callee of a lost home rings on until its CANCEL comes.
         if judged.rang_at_lost_home() {
             verdict.exceptions.insert(Exception::FixedHomeLost);
+        } else if let Some(exception) = judged.effects.lateness(judged.number) {
+            verdict.exceptions.insert(exception);
         } else {
             verdict.violations.push((RINGS, format!("{} and {} ring at once", first.peer, second.peer)));
         }
@@ -179,6 +180,9 @@ fn exception_for(end: &End, story: &Story, judged: &Judged<'_>) -> Option<Except
         Outcome::Refused(_) if is_caller && judged.rang_at_lost_home() => Some(Exception::FixedHomeLost),
         Outcome::Refused(_) if is_caller && judged.effects.is_misresolved(judged.number) => {
             Some(Exception::Unresolved)
+        }
+        Outcome::Refused(408 | 480) if judged.effects.lateness(judged.number).is_some() => {
+            Some(Exception::LateMessage)
         }
         Outcome::Refused(_) if is_caller => {
             // A node without a lease reaches no callee, and need not be declared dead meanwhile.

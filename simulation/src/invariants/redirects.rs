@@ -154,6 +154,14 @@ impl Chain {
         (wanted != uri).then(|| format!("it is sent on to {wanted}, and {uri} is asked"))
     }
 
+    /// Whether a 3xx had an untrusted Contact with the number of this URI. A trunk may forward the call to that number.
+    fn has_untrusted_contact_for(&self, uri: &str) -> bool {
+        let mut contacts = self.asked.iter().flat_map(|asked| &asked.moved);
+        contacts.any(|contact| {
+            fate(contact) == Fate::Strange && contact.split('@').next() == uri.split('@').next()
+        })
+    }
+
     /// The Contact to try next, according to the last attempt's 3xx.
     fn wanted(&self, max_hops: u8) -> Option<&str> {
         let last = self.asked.last().filter(|last| last.heard && !self.rang && last.hops < max_hops)?;
@@ -208,12 +216,8 @@ impl Redirected {
 
     /// The exception that lets a call pass over the best Contact of a 3xx, if any.
     fn exception(&self, number: u32) -> Option<Exception> {
-        let mut contacts = self.calls.get(&number)?.asked.iter().flat_map(|asked| &asked.moved);
-        if self.forwards && contacts.any(|contact| fate(contact) == Fate::Strange) {
-            return Some(Exception::RedirectReauthorized);
-        }
         let unresolved = self.effects.is_misresolved(number).then_some(Exception::Unresolved);
-        self.effects.harm_or_adoption(number).or(unresolved)
+        self.effects.harm_or_adoption(number).or(unresolved).or(self.effects.lateness(number))
     }
 
     /// Checks a message from a node.
@@ -235,7 +239,8 @@ impl Redirected {
             if !knows && uri != whom && chain.asked.iter().any(|asked| asked.late && asked.uri == whom) {
                 self.effects.except(number, Exception::RingingLost);
             }
-            return chain.asks(&invite, &self.gateways, max_hops, strict);
+            let is_forwarded = self.forwards && uri == whom && chain.has_untrusted_contact_for(uri);
+            return chain.asks(&invite, &self.gateways, max_hops, strict && !is_forwarded);
         }
         let chain = self.calls.get_mut(&number)?;
         match (message.start, message.cseq.1) {
