@@ -15,10 +15,10 @@ pub struct KnownFailure {
     pub plans: &'static [&'static str],
     /// The number of the invariant that it breaks.
     invariant: &'static str,
-    /// A part of the violation's description.
-    text: &'static str,
-    /// The fault that must have taken effect.
-    fault: Kind,
+    /// The parts of the violation's description. `|` separates alternatives.
+    texts: &'static [&'static str],
+    /// One of these faults must have taken effect, if there are any.
+    faults: &'static [Kind],
 }
 
 /// Every known failure.
@@ -27,15 +27,88 @@ pub const ALL: &[KnownFailure] = &[
         name: "wrong-clock-billed",
         plans: &["fast-clock-billed", "slow-clock-billed"],
         invariant: "I-50",
-        text: "longer than the whole run",
-        fault: Kind::ClockWrong,
+        texts: &["longer than the whole run"],
+        faults: &[Kind::ClockWrong],
     },
     KnownFailure {
         name: "held-request-on-old-connection",
         plans: &["bye-held-without-lease"],
         invariant: "I-19",
-        text: "the request had waited for a lease",
-        fault: Kind::TcpHalfOpen,
+        texts: &["the request had waited for a lease"],
+        faults: &[Kind::TcpHalfOpen],
+    },
+    KnownFailure {
+        name: "wrong-clock-duration",
+        plans: &["wrong-clock-duration"],
+        invariant: "I-71",
+        texts: &["a wrong duration is billed"],
+        faults: &[Kind::ClockWrong, Kind::ClockJump],
+    },
+    KnownFailure {
+        name: "flow-ignores-suspension",
+        plans: &["flow-ignores-suspension"],
+        invariant: "I-58",
+        texts: &["an earlier call reaches a carrier", "in-flow"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "forwarded-call-loses-incoming-rate",
+        plans: &["forwarded-call-loses-incoming-rate"],
+        invariant: "I-71",
+        texts: &["the rate Incoming is not charged", "second-carrier"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "flow-priced-by-later-resources",
+        plans: &["flow-priced-by-later-resources"],
+        invariant: "I-71",
+        texts: &["an amount is wrong|is not charged", "repriced|trunk-deleted"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "inner-call-charged",
+        plans: &["inner-call-charged"],
+        invariant: "I-71",
+        texts: &["the rate Incoming is charged too often", "joined"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "refresh-refused-while-flow-dials",
+        plans: &["refresh-refused-while-flow-dials"],
+        invariant: "I-73",
+        texts: &["Refresh of the customer gets 491", "in-flow|redirected-by-order"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "info-not-converted-between-calls",
+        plans: &["info-not-converted-between-calls"],
+        invariant: "I-67",
+        texts: &["by Info|as Info", "to a telephone", "joined", "does not arrive"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "info-misses-bot",
+        plans: &["info-misses-bot"],
+        invariant: "I-67",
+        texts: &["by Info to a bot", "does not arrive"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "events-lost-in-takeover",
+        plans: &["events-lost-in-takeover"],
+        invariant: "I-72",
+        texts: &[
+            "`lookup-failed` is|`prompt-missing` is|`stream-failed` is|`queue-overflow` is|`transfer-failed` is",
+            "disturbed",
+        ],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "recorder-in-another-network",
+        plans: &["recorder-in-another-network"],
+        invariant: "I-68",
+        texts: &["Siprec is incomplete", "other-network"],
+        faults: &[],
     },
 ];
 
@@ -43,13 +116,15 @@ pub const ALL: &[KnownFailure] = &[
 pub(crate) fn described_by(violation: &Violation) -> Option<&'static KnownFailure> {
     ALL.iter().find(|known| {
         violation.clause.split(' ').any(|word| word == known.invariant)
-            && violation.found.contains(known.text)
+            && known.texts.iter().all(|part| part.split('|').any(|text| violation.found.contains(text)))
     })
 }
 
 /// The entry that explains a violation, in a run where these faults took effect.
 pub(crate) fn find(violation: &Violation, effects: &[(Kind, u64)]) -> Option<&'static KnownFailure> {
-    described_by(violation).filter(|known| effects.iter().any(|(kind, _)| *kind == known.fault))
+    described_by(violation).filter(|known| {
+        known.faults.is_empty() || effects.iter().any(|(kind, _)| known.faults.contains(kind))
+    })
 }
 
 #[cfg(test)]
@@ -65,13 +140,13 @@ mod tests {
                 at: Instant::ZERO,
                 step: 1,
                 clause: known.invariant,
-                found: known.text.to_owned(),
+                found: known.texts.join(" "),
             };
-            let effects = [(known.fault, 1)];
+            let effects: Vec<_> = known.faults.iter().map(|kind| (*kind, 1)).collect();
             assert_eq!(find(&violation, &effects), Some(known));
-            assert_eq!(find(&violation, &[]), None);
+            assert_eq!(find(&violation, &[]).is_some(), known.faults.is_empty());
             assert_eq!(find(&Violation { clause: "I-500", ..violation.clone() }, &effects), None);
-            assert_eq!(find(&Violation { found: "another text".to_owned(), ..violation }, &effects), None);
+            assert_eq!(find(&Violation { found: known.texts[1..].join(" "), ..violation }, &effects), None);
         }
     }
 

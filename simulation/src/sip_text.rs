@@ -68,7 +68,7 @@ impl SipText<'_> {
         }
         let (number, method) = cseq?;
         let cseq = (number.parse().ok()?, method);
-        Some(SipText { start, call_id: call_id?, cseq, from_tag, to_tag, branch, number: number_in(head) })
+        Some(SipText { start, call_id: call_id?, cseq, from_tag, to_tag, branch, number: number_in(bytes) })
     }
 
     /// Whether it is a final answer to an INVITE.

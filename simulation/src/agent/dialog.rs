@@ -80,6 +80,11 @@ impl Dialog {
         self.cseq += count;
     }
 
+    /// Appends a text to its own tag, before its first response.
+    pub fn extend_tag(&mut self, text: &str) {
+        self.local += text;
+    }
+
     /// Where its requests go.
     pub const fn next_hop(&self) -> SocketAddr {
         self.next_hop.address

@@ -5,7 +5,7 @@ use std::time::Duration;
 use machine::Instant;
 
 use super::script::Outage;
-use crate::fault::{Fault, Kind};
+use crate::fault::{Fault, Kind, Who};
 use crate::members::Members;
 use crate::plan::Plan;
 use crate::services::{Health, Service};
@@ -43,7 +43,7 @@ impl Conditions {
             let life = members.life(id).map_or(0, |life| life.number());
             cluster.push((id, life, node.cluster().status().leader.map(|leader| leader.0), epochs));
         }
-        let has_begun = self.faults.iter().any(|fault| fault.from <= now && !is_harmless(fault.kind));
+        let has_begun = self.faults.iter().any(|fault| fault.from <= now && !is_harmless(fault));
         let has_changed = cluster != self.cluster || cluster.is_empty() || !is_serving;
         if has_begun && has_changed || self.faults.iter().any(|fault| disturbs(fault, now)) {
             self.fault_at = Some(now);
@@ -86,10 +86,11 @@ impl Conditions {
 }
 
 /// Faults that the parties of conversations must not notice.
-const fn is_harmless(kind: Kind) -> bool {
-    kind.needs_names()
+const fn is_harmless(fault: &Fault) -> bool {
+    fault.kind.needs_names()
+        || matches!(fault.who, Who::Peer(_))
         || matches!(
-            kind,
+            fault.kind,
             Kind::Reapplication
                 | Kind::LimitLowered
                 | Kind::Overload
@@ -97,8 +98,6 @@ const fn is_harmless(kind: Kind) -> bool {
                 | Kind::ClockJump
                 | Kind::ClockWrong
                 | Kind::Duplication
-                | Kind::PeerCut
-                | Kind::NatRebinding
         )
 }
 
@@ -113,7 +112,7 @@ fn disturbs(fault: &Fault, now: Instant) -> bool {
             | Kind::CopyRestored
             | Kind::GuardMute
     );
-    !is_harmless(fault.kind)
+    !is_harmless(fault)
         && !is_observed
         && (fault.from..=end_of(fault) + Duration::from_millis(100)).contains(&now)
 }
@@ -122,6 +121,7 @@ fn disturbs(fault: &Fault, now: Instant) -> bool {
 fn end_of(fault: &Fault) -> Instant {
     match fault.kind {
         Kind::Delay => fault.until + Duration::from_micros(fault.amount.unsigned_abs()),
+        Kind::TcpHalfOpen => fault.from,
         Kind::Corruption => fault.until + Duration::from_secs(5),
         _ => fault.until,
     }

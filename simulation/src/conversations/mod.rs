@@ -26,7 +26,7 @@ pub(crate) use script::{draw, part_count, retain_parts};
 
 use crate::deployment::{self, Deployment};
 use crate::fault::Effects;
-use crate::invariants::{Exception, Oracle};
+use crate::invariants::Oracle;
 use crate::members::Members;
 use crate::network::Hop;
 use crate::plan::Plan;
@@ -161,8 +161,8 @@ impl Conversations {
         for tenant in &mut self.tenants {
             tenant.judge_records(&tick, &records, &files);
         }
-        let Deployment { kernel_relay, stir, .. } = self.deployment;
-        let of_world = [(kernel_relay, Feature::Kernel), (stir, Feature::Stir)];
+        let Deployment { kernel_relay, stir, sinks, .. } = self.deployment;
+        let of_world = [(kernel_relay, Feature::Kernel), (stir, Feature::Stir), (sinks, Feature::Sinks)];
         let mut played = Vec::new();
         for conversation in self.tenants.iter().flat_map(|tenant| &tenant.conversations) {
             let (number, verdict) = (conversation.call_number(), &conversation.verdict);
@@ -172,7 +172,6 @@ impl Conversations {
             // A call with a corrupted message is counted as an exception, and only has to end.
             if !world.effects.is_forged(number) {
                 for (at, clause, found) in &verdict.violations {
-                    world.effects.except(number, Exception::Violation);
                     oracle.found(*at, clause, format!("call #{number}: {found}"));
                 }
             }

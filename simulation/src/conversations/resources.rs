@@ -213,9 +213,12 @@ fn tariff(hosts: &Hosts, is_repriced: bool) -> String {
 fn trunk(hosts: &Hosts) -> String {
     let name = hosts.name();
     let number = main_number(hosts);
+    // A tenant's token may name only the flows that this number has.
+    let flows: Vec<String> =
+        Delivery::all(hosts).filter_map(|delivery| Some(format!("flow:{}", delivery.flow()?))).collect();
     let networks = [Device::Pbx, Device::SecondBinding].map(|device| hosts.address(device).ip().to_string());
     let mut text = format!(
-        "[[number]]\ne164 = '{number}'\ntrunk = '{name}'\n\
+        "[[number]]\ne164 = '{number}'\ntrunk = '{name}'\ndelivery = {flows:?}\n\
          [[trunk]]\nname = '{name}'\ntenant = '{name}'\ntariff = '{name}'\ndefault_caller_id = '{number}'\n\
          access.networks = {networks:?}\nredirect = {{ follow = true, trusted = {networks:?} }}\n\
          destinations.deny_prefixes = {:?}\nlimits.concurrent = {}\n",

@@ -15,8 +15,8 @@ use node::{NodeHandle, StartError};
 
 use super::operator::OperatorTask;
 use super::{Fault, Kind, Who, shards};
-use crate::conversations::Conversations;
 use crate::backup::Backup;
+use crate::conversations::Conversations;
 use crate::disk::MemDisk;
 use crate::export::Export;
 use crate::invariants::{Oracle, View};

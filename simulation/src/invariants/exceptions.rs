@@ -47,8 +47,8 @@ pub enum Exception {
     DigitInFault,
     /// Storage, a stream or a recorder failed, and the call went on without it or ended as its settings demand.
     ServiceOutage,
-    /// The conversation broke an invariant, as a known failure does, and may have been cut short.
-    Violation,
+    /// The conversation missed a deadline, as in some known failures, so the rest of its script was not played.
+    CutShort,
     /// A node carried an emergency call without a commit, so that no other node knew its state.
     EmergencyWithoutMajority,
     /// A PRACK or a BYE was late or missing during a fault of a node or of its links.
@@ -86,7 +86,7 @@ impl Exception {
         Exception::RequestAfterEnd,
         Exception::DigitInFault,
         Exception::ServiceOutage,
-        Exception::Violation,
+        Exception::CutShort,
         Exception::EmergencyWithoutMajority,
         Exception::DelayedByFault,
         Exception::AudioGap,
@@ -119,7 +119,7 @@ impl Exception {
             Exception::RequestAfterEnd => "request-after-end",
             Exception::DigitInFault => "digit-in-fault",
             Exception::ServiceOutage => "service-outage",
-            Exception::Violation => "violation",
+            Exception::CutShort => "cut-short",
             Exception::EmergencyWithoutMajority => "emergency-without-majority",
             Exception::DelayedByFault => "delayed-by-fault",
             Exception::AudioGap => "audio-gap",

@@ -38,7 +38,10 @@ impl OneOffer {
         match said.get(&version) {
             // A retransmission, perhaps after newer versions: a 2xx is repeated until it is acknowledged.
             Some(known) if known == text => None,
-            Some(_) => Some(format!("{to} hears another description under version {version}")),
+            Some(known) => {
+                let lines = known.lines().zip(text.lines()).find(|(old, new)| old != new);
+                Some(format!("{to} hears another description under version {version}: {lines:?}"))
+            }
             None if version < newest => Some(format!("{to} hears version {version} after {newest}")),
             None => {
                 said.insert(version, text.to_owned());

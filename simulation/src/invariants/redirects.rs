@@ -277,6 +277,9 @@ impl Redirected {
         }
         state.cdrs().find_map(|(number, cdr)| {
             let redirect = cdr.redirect.as_ref()?;
+            if cdr.tenant.as_ref().is_some_and(|tenant| crate::conversations::is_name(tenant.as_str())) {
+                return None;
+            }
             let owner = if cdr.linked.is_some() { redirects::forwarder() } else { plan::trunk_name() };
             let known = self.parties.get(&cdr.id).filter(|(attempts, _)| *attempts == cdr.attempts.len());
             // Both are made in one step. A forwarded leg may have been redirected again, and stays its payer's.

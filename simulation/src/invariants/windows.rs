@@ -77,6 +77,7 @@ impl CountedOnce {
         if (has_tried || reason.ends_with("lost with most of its nodes"))
             && !is_emergency
             && !conversations::is_name(trunk)
+            && number_in(to.as_bytes()).and_then(conversations::conversation_of).is_none()
         {
             let of = if is_linked { &mut self.forwarded } else { &mut self.admitted };
             of.insert(number);

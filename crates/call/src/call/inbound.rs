@@ -344,7 +344,10 @@ impl Call {
         let answer = is_wanted.then(|| Bytes::copy_from_slice(&answer));
         if let Some(answer) = &answer {
             media.received(Side::Ingress, answer);
-            dialogs.relay_answered(cx, media);
+            // Otherwise the callee's codec is known only when its ACK is written.
+            if !is_owed {
+                dialogs.relay_answered(cx, media);
+            }
         }
         if let Some(answer) = answer.clone().filter(|_| is_owed) {
             return cx.propose(Change::Acked(Some(answer.clone())), Waiting::DelayedAck(answer));
@@ -360,6 +363,9 @@ impl Call {
     pub(super) fn answer_recorded(&mut self, sdp: &Bytes) {
         if self.dialogs.owes_ack() {
             self.acknowledge_callee(sdp);
+            if self.cx.is_answered() {
+                self.dialogs.relay_answered(&mut self.cx, &mut self.media);
+            }
         }
         if self.cx.is_answered() {
             self.end_setup();

@@ -291,6 +291,14 @@ pub static PLANTS: &[Plant] = &[
     plant("last-second-free", "a second that has begun is not charged", "I-71"),
     plant("events-forgotten", "a successor drops the committed events of a call", "I-72"),
     plant("prompt-for-the-other-leg", "the API's prompt is played to the wrong party", "I-73"),
+    plant("failed-batch-skipped", "a batch that the sink refused counts as delivered", "I-75"),
+    plant("sink-backlog-skipped", "a new deliverer begins after the newest CDR", "I-75"),
+    plant("only-resources-restored", "a restore leaves out balances and tokens", "I-76"),
+    plant(
+        "request-overtakes-lost-one",
+        "a request is sent before an earlier one whose first copy never left",
+        "I-12",
+    ),
     plant(
         "former-leader-awaited",
         "a voter that is linked to a former leader refuses a leader that it does not know",

@@ -25,6 +25,7 @@ use super::oracle::{
 use super::parties::{Device, Devices, Hosts, Stream};
 use super::script::{Feature, Script};
 use crate::fault::Effects;
+use crate::invariants::Exception;
 use crate::members::Members;
 use crate::plan::node_at;
 use actions::Agenda;
@@ -67,6 +68,10 @@ pub(super) struct Conversation {
     reached: Vec<usize>,
     /// Whether a transfer has taken effect.
     is_transferred: bool,
+    /// Whether the API has taken the caller from a flow.
+    is_redirected_by_order: bool,
+    /// When a node first sent one of its messages into a half-open connection.
+    half_open_at: Option<Instant>,
     /// With whom, and since when, the customer has had an unchanged two-way session.
     steady: Option<(Endpoint, Instant)>,
     orders: Orders,
@@ -102,6 +107,8 @@ impl Conversation {
             transfer: None,
             reached: Vec::new(),
             is_transferred: false,
+            is_redirected_by_order: false,
+            half_open_at: None,
             steady: None,
             orders: Orders::default(),
             digits: Digits::default(),
@@ -134,7 +141,10 @@ impl Conversation {
             self.begin(cx);
         }
         let is_active = self.has_begun() && !self.is_over();
-        if is_active && (!cx.conditions.is_calm(cx.now) || self.deadlines.is_recovering()) {
+        if is_active && self.half_open_at.is_none() && cx.effects.is_unheard(self.call_number()) {
+            self.half_open_at = Some(cx.now);
+        }
+        if is_active && (!self.is_calm(cx) || self.deadlines.is_recovering()) {
             self.verdict.disturbed_at = Some(cx.now);
         }
         self.poll_legs(cx);
@@ -142,6 +152,8 @@ impl Conversation {
         if self.phase == Phase::Running {
             self.poll_transfer(cx);
             self.poll_agenda(cx);
+            // A hang-up counts before the other leg can learn of it.
+            self.poll_legs(cx);
         }
     }
 
@@ -162,7 +174,7 @@ impl Conversation {
         if cx.conditions.has_outage(cx.now) {
             self.note(Feature::Outage);
         }
-        let is_calm = cx.conditions.is_calm(cx.now);
+        let is_calm = self.is_calm(cx);
         // At a floating home, the audio of an established call returns without any SIP message.
         if !is_calm
             && (self.uses_fixed_home(cx) || unmet.iter().any(|expectation| expectation.clause != AUDIO))
@@ -204,6 +216,9 @@ impl Conversation {
         };
         let found = format!("{}{}", overdue.text, self.circumstances(cx));
         self.verdict.fail_unless(exception, overdue.clause, found);
+        if self.phase == Phase::Running {
+            self.verdict.exceptions.insert(Exception::CutShort);
+        }
         self.abandon(cx);
     }
 
@@ -224,7 +239,10 @@ impl Conversation {
             (self.is_transferred || self.has(Feature::Placed), "joined"),
             (self.transfer.is_some(), "transferring"),
             (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
-            (self.verdict.features.has(Feature::Forward), "forwarded"),
+            (self.is_redirected_by_order, "redirected-by-order"),
+            (self.legs.iter().any(|leg| leg.phone.device == Device::SecondCarrier), "second-carrier"),
+            (self.verdict.features.has_any(&[Feature::Ipv6, Feature::SecondInterface]), "other-network"),
+            (cx.operator.may_have_applied(&[Feature::Reprice], self.began), "repriced"),
             (self.verdict.features.has(Feature::Recode), "recoded"),
             (self.verdict.features.has(Feature::Hold), "held"),
             (cx.hosts.has(Feature::Direct), "direct"),
@@ -236,6 +254,10 @@ impl Conversation {
         let words: Vec<&str> =
             words.into_iter().filter(|(applies, _)| *applies).map(|(_, word)| word).collect();
         format!(" [{}]", words.join(" "))
+    }
+
+    fn is_calm(&self, cx: &Context<'_>) -> bool {
+        cx.conditions.is_calm(cx.now) && self.half_open_at.is_none_or(|at| cx.now.since(at) > HALF_OPEN)
     }
 
     fn uses_fixed_home(&self, cx: &Context<'_>) -> bool {
@@ -260,3 +282,6 @@ impl Conversation {
         Number::new(self.script.id, party, route)
     }
 }
+
+/// A node gives up a connection after 20 s without an acknowledgement.
+const HALF_OPEN: Duration = Duration::from_secs(22);

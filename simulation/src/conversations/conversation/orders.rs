@@ -132,7 +132,7 @@ impl Conversation {
     pub(super) fn poll_orders(&mut self, cx: &mut Context<'_>) {
         if let Some((order, since, mut call)) = self.orders.pending.take() {
             let response = call.poll(cx.now, cx.members);
-            if let Some(Response { status, body }) = &response {
+            if let Some(Response { status, body, .. }) = &response {
                 tracing::debug!("#{} {order:?} gets {status} {body}", self.call_number());
             }
             match response {
@@ -141,7 +141,12 @@ impl Conversation {
                 None if cx.now.since(since.max(self.verdict.disturbed_at.unwrap_or(since)))
                     > RESPONSE_MAX =>
                 {
-                    self.handle_refusal(cx, order, cx.now, &Response { status: 503, body: String::new() });
+                    self.handle_refusal(
+                        cx,
+                        order,
+                        cx.now,
+                        &Response { status: 503, body: String::new(), bytes: Default::default() },
+                    );
                 }
                 None => self.orders.pending = Some((order, since, call)),
             }

@@ -163,16 +163,15 @@ impl Conversation {
             (Phase::Waiting | Phase::Over(_), ..) if !self.may_use_channel(now) => Some((0, 0)),
             (Phase::Running, Some(_), Some(partner)) if self.deadlines.are_met() => {
                 let at_pbx = usize::from(self.legs[partner].phone.device == Device::Pbx);
-                // A forwarded leg takes a channel, and so does each side of a call to the trunk's own number.
-                let routes =
-                    self.script.routes().enumerate().filter(|(index, _)| self.reached.contains(index));
-                let others = routes.map(|(index, route)| match index {
-                    0 => {
-                        usize::from(route.has(Feature::Forward)) + 2 * usize::from(self.has(Feature::Placed))
-                    }
-                    _ => usize::from(route.has(Feature::Forward)),
-                });
-                Some((at_pbx, at_pbx + others.sum::<usize>()))
+                // A forwarded leg takes a channel, and so does the first half of a placed call.
+                let routes: Vec<&Features> = self.script.routes().collect();
+                let count =
+                    |feature| self.reached.iter().filter(|index| routes[**index].has(feature)).count();
+                let others = count(Feature::Forward)
+                    + usize::from(self.has(Feature::Placed))
+                    + usize::from(self.is_redirected_by_order);
+                // An overflow target takes none.
+                Some((at_pbx.saturating_sub(count(Feature::Overflow)), at_pbx + others))
             }
             _ => None,
         }

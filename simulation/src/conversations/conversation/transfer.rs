@@ -265,7 +265,9 @@ impl Conversation {
                 ));
             }
             _ => {
-                let body = json!({ "to": delivery.target() });
+                // Within a flow, a tenant may name only the flows of the number that was called.
+                let needs_number = transfer.transferor.is_none() && cx.operator.token.is_some();
+                let body = json!({ "to": if needs_number { delivery.dialled().to_string() } else { delivery.target() } });
                 self.order(cx, Order::Transfer, "transfer", &body);
             }
         }
@@ -299,6 +301,7 @@ impl Conversation {
             self.events.extend(transfer.is_success_reported.then_some("transferred"));
         } else {
             route.follows_flow = true;
+            self.is_redirected_by_order = true;
             route.began = cx.now;
         }
         self.verdict.features.0.insert(transfer.step.action);

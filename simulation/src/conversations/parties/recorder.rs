@@ -62,13 +62,18 @@ impl Recorder {
 impl Session {
     fn new(agent: &mut Agent, dialog: usize, invite: &Message) -> Session {
         let tag = invite.header("From").split_once(";tag=").unwrap_or_default().1;
+        let number = Number::find(invite.text());
+        if let Some(number) = number {
+            // Only the metadata has a number, and the invariants need one in each message.
+            agent.dialogs[dialog].extend_tag(&number.to_string());
+        }
         let open = |()| {
             let mut port = agent.open_audio();
             port.describe("8 0 101");
             port
         };
         Session {
-            conversation: Number::find(invite.text()).map(|number| number.conversation),
+            conversation: number.map(|number| number.conversation),
             call: tag.chars().take(16).collect(),
             is_acknowledged: false,
             is_ended: false,
