@@ -110,6 +110,34 @@ pub const ALL: &[KnownFailure] = &[
         texts: &["Siprec is incomplete", "other-network"],
         faults: &[],
     },
+    KnownFailure {
+        name: "transfer-refused-by-old-resources",
+        plans: &["transfer-refused-by-old-resources"],
+        invariant: "I-61",
+        texts: &["is suspended"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "outage-not-reported",
+        plans: &["outage-not-reported"],
+        invariant: "I-68",
+        texts: &["after an outage that no event reports"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "flow-offer-loses-interface",
+        plans: &["flow-offer-loses-interface"],
+        invariant: "I-12",
+        texts: &["under version 1: Some((\"o=", "172.16.|2001:db8:"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "prompt-keeps-old-codec",
+        plans: &["prompt-keeps-old-codec"],
+        invariant: "I-66",
+        texts: &["a format that it did not negotiate", "recoded"],
+        faults: &[],
+    },
 ];
 
 /// The entry whose invariant and text a violation has, whatever the faults were.

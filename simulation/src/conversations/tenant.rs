@@ -28,6 +28,7 @@ pub(super) struct Tenant {
     /// When a slow recorder next reads its requests.
     recorder_at: Instant,
     deadlines: Deadlines,
+    is_cleared: bool,
 }
 
 /// What the conversations of a tenant share.
@@ -55,6 +56,7 @@ impl Tenant {
             recorder: Recorder::default(),
             recorder_at: Instant::ZERO,
             deadlines: Deadlines::default(),
+            is_cleared: false,
         }
     }
 
@@ -108,6 +110,7 @@ impl Tenant {
         for conversation in &mut self.conversations {
             conversation.check(&mut self.shared.context(tick, conversation.id()));
         }
+        self.clear_corrupted_calls(tick);
         let unmet = Vec::from_iter(self.expected_channels(tick));
         if let Some(overdue) =
             self.deadlines.update(tick.now, tick.conditions.is_calm(tick.now), unmet).cloned()
@@ -161,6 +164,15 @@ impl Tenant {
                     ),
                 );
             }
+        }
+    }
+
+    /// A call whose BYE was corrupted may stay in a queue. The operator ends it when all conversations are over.
+    fn clear_corrupted_calls(&mut self, tick: &Tick<'_>) {
+        let is_corrupted = |conversation: &Conversation| tick.effects.is_forged(conversation.call_number());
+        if self.is_over() && !self.is_cleared && self.conversations.iter().any(is_corrupted) {
+            self.is_cleared = true;
+            self.shared.operator.begin(tick.now, &self.shared.hosts, Feature::SuspendHangUp);
         }
     }
 

@@ -58,10 +58,6 @@ impl Invariant for NoLeak {
         "I-35 credentials go to their own gateway and realm only"
     }
 
-    fn covers_conversations(&self) -> bool {
-        false
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         if sent.life.node() == 0 {
             let message = sent.message?;

@@ -205,6 +205,8 @@ impl NothingEarly {
             Promise::Refusal => {
                 (sent.at.since(*self.admitted.get(&number)?) >= OVERDUE).then_some(Exception::Unavailable)
             }
+            // The first copy could not leave the machine, and the call has ended since.
+            Promise::Invite(_) if self.admitted.contains_key(&number) => self.effects.harm_to(number),
             // The late answer of an abandoned callee is ended at once, perhaps before the next attempt is sent.
             Promise::Ack if self.effects.is_misresolved(number) => Some(Exception::Unresolved),
             Promise::Ack => self.effects.harm_or_adoption(number).or(self.effects.lateness(number)),

@@ -30,15 +30,17 @@ impl Invariant for EmergencyCallsPass {
         "I-27 no limit and no rule refuses an emergency call"
     }
 
-    fn covers_conversations(&self) -> bool {
-        false
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message =
             sent.message.filter(|message| message.is_final_to_invite().is_some_and(|it| it >= 300))?;
-        let number = message.number.filter(|number| self.variety.is_emergency(*number))?;
-        let rule = rule(sent.bytes).filter(|_| sent.life.node() != 0 && is_caller(sent.to.ip()))?;
+        let number = message.number?;
+        let rule = rule(sent.bytes)?;
+        // The PBX of a trunk that the operator has deleted is an unknown source.
+        let is_emergency = self.variety.is_emergency(number) && is_caller(sent.to.ip())
+            || sent.is_of_emergency_conversation() && !rule.starts_with("access.auth");
+        if sent.life.node() == 0 || !is_emergency {
+            return None;
+        }
         Some(format!("call #{number} hears {rule:?}"))
     }
 }

@@ -86,10 +86,6 @@ impl Invariant for KeptSafely {
         "I-63 a kept address only answers, and yields to an announcement"
     }
 
-    fn covers_conversations(&self) -> bool {
-        false
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let (message, node) = (sent.message?, sent.life.node());
         if node == 0 {
@@ -102,7 +98,7 @@ impl Invariant for KeptSafely {
             let is_request = matches!(message.start, Start::Request(_));
             return is_request.then(|| format!("node {node} sends {:?} from {}", message.start, sent.from));
         };
-        if self.variety.is_emergency(number) {
+        if self.variety.is_emergency(number) || sent.is_of_emergency_conversation() {
             return None;
         }
         if self.is_prompt && is_ok_to_bye(sent) {
@@ -164,10 +160,6 @@ impl ExceptKept {
 impl Invariant for ExceptKept {
     fn clause(&self) -> &'static str {
         self.inner.clause()
-    }
-
-    fn covers_conversations(&self) -> bool {
-        self.inner.covers_conversations()
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {

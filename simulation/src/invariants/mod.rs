@@ -75,7 +75,7 @@ use crate::known_failures;
 use crate::life::Life;
 use crate::network::Hop;
 use crate::plan::{self, Plan};
-use crate::sip_text::{SipText, number_in};
+use crate::sip_text::{SipText, header, number_in};
 use crate::trace::Trace;
 use crate::world::World;
 
@@ -159,6 +159,14 @@ impl Sent<'_> {
         self.node(self.life.node()).and_then(holder).is_some_and(|holder| self.node(holder.0).is_none())
     }
 
+    /// Whether it belongs to a conversation's call to 112.
+    pub(crate) fn is_of_emergency_conversation(&self) -> bool {
+        ["From", "To"]
+            .into_iter()
+            .filter_map(|name| header(self.bytes, name))
+            .any(|value| value.contains("sip:112@"))
+    }
+
     /// Whether it is from or for a party of a conversation.
     pub(crate) fn is_of_conversation(&self) -> bool {
         crate::conversations::is_party(Hop { from: self.from, to: self.to, line: self.line })
@@ -186,11 +194,6 @@ pub struct View<'a> {
 pub trait Invariant: Send {
     /// Its number and its sentence.
     fn clause(&self) -> &'static str;
-    /// Whether it also checks the datagrams of the parties of conversations, which are not callers and callees of the plan.
-    /// Only a check that depends on the trunk and the gateways of the plan may leave them out.
-    fn covers_conversations(&self) -> bool {
-        true
-    }
     /// Checks a datagram as it is sent. Returns the violation, if any.
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let _ = sent;
@@ -356,11 +359,7 @@ impl Oracle {
         let message = SipText::read(bytes);
         let Hop { from, to, line } = way;
         let sent = Sent { at, life, from, to, line, bytes, message, nodes: &nodes };
-        let is_of_conversation = sent.is_of_conversation();
-        watch.ask(
-            at,
-            |it| if is_of_conversation && !it.covers_conversations() { None } else { it.sent(&sent) },
-        );
+        watch.ask(at, |invariant| invariant.sent(&sent));
         watch.nodes = nodes;
     }
 

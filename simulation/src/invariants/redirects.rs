@@ -222,7 +222,8 @@ impl Redirected {
 
     /// Checks a message from a node.
     fn says(&mut self, number: u32, sent: &Sent<'_>, message: &SipText<'_>) -> Option<String> {
-        if self.to_desk.contains(&number) {
+        // Only the gateways of the plan have the redirect rules that this check knows.
+        if self.to_desk.contains(&number) || sent.is_of_conversation() {
             return None;
         }
         let (to, max_hops) = (sent.to.ip(), self.max_hops);
@@ -306,6 +307,10 @@ impl Redirected {
 
 /// Whether a call that was sent on holds what it held before, for the same party.
 fn of_record(record: &CallRecord) -> Option<String> {
+    // A caller that waits between two attempts, or whose callee was replaced, holds no slot of that callee.
+    if record.is_in_flow() && !record.has_target_slots() || record.transfers.is_some() {
+        return None;
+    }
     let sent_on = record.target().filter(|target| target.redirected.is_some())?;
     let server = sent_on.redirected.as_ref().map_or("", |by| by.server.as_str());
     let place = usize::from(record.attempts.last()?.target);
@@ -327,10 +332,6 @@ fn of_record(record: &CallRecord) -> Option<String> {
 impl Invariant for Redirected {
     fn clause(&self) -> &'static str {
         "I-25 a redirect is followed once, to trusted targets only"
-    }
-
-    fn covers_conversations(&self) -> bool {
-        false
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {

@@ -112,10 +112,6 @@ impl Invariant for NoFalseRefusal {
         "I-2 no refusal while a slot is free"
     }
 
-    fn covers_conversations(&self) -> bool {
-        false
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         if sent.life.node() == 0 {
@@ -131,6 +127,10 @@ impl Invariant for NoFalseRefusal {
             return None;
         }
         self.effects.limit(number);
+        // A conversation checks each refusal against the legs that its tenant has.
+        if sent.is_of_conversation() {
+            return None;
+        }
         let sender = |node: &&NodeHandle| node.cluster().node().0 == sent.life.node();
         // Skip a node that has not been checked since it started.
         sent.nodes.iter().find(sender)?;

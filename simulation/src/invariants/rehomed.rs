@@ -145,10 +145,6 @@ impl Invariant for Rehomed {
         "I-8 who talks in an adopted call is told where it lives"
     }
 
-    fn covers_conversations(&self) -> bool {
-        false
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let (node, from) = (sent.life.node(), sent.from.ip());
         if let Some(machine) = node_at(from) {

@@ -215,6 +215,10 @@ impl Invites {
     /// Applies the last check, the rules of the identified caller's trunk, and begins the call. With `alone` it needs
     /// no majority.
     fn begin(&self, incoming: &Incoming<'_>, key: InviteKey, admission: Admission, alone: bool) {
+        if self.site.cluster.call_of(&key).is_some_and(|call| !self.site.cluster.is_live(call)) {
+            // A late copy of an answered call's INVITE must not be refused by rules that have changed since.
+            return self.site.metrics.dropped(Drop::Ignored);
+        }
         let Admission { party, strip, proof } = admission;
         let proof = proof.map(|used| self.prove(incoming, &party, used));
         if let Some(trunk) = trunk_of(incoming, &party).filter(|_| !incoming.flow.is_internal()) {

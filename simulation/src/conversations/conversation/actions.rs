@@ -6,6 +6,7 @@ use machine::Instant;
 
 use super::legs::Role;
 use super::{Context, Conversation};
+use crate::conversations::oracle::Endpoint;
 use crate::conversations::parties::{Change, codecs};
 use crate::conversations::script::{Feature, Script, Step};
 
@@ -16,6 +17,7 @@ pub(super) struct Agenda {
     /// When the last step was taken.
     last: Instant,
     has_probed: bool,
+    has_probed_bot: bool,
 }
 
 impl Agenda {
@@ -26,12 +28,18 @@ impl Agenda {
             transfers += usize::from(step.action.is_transfer());
             steps.push((step.clone(), transfers));
         }
-        Agenda { steps, last: Instant::ZERO, has_probed: false }
+        Agenda { steps, last: Instant::ZERO, has_probed: false, has_probed_bot: false }
     }
 }
 
 impl Conversation {
     pub(super) fn poll_agenda(&mut self, cx: &mut Context<'_>) {
+        if let (Some((Endpoint::Bot(_), since)), Some(customer)) = (self.steady, self.customer())
+            && cx.now >= since + SPACING * 8
+            && !std::mem::replace(&mut self.agenda.has_probed_bot, true)
+        {
+            self.press(cx, customer);
+        }
         for index in 0..self.agenda.steps.len() {
             let (step, route) = &self.agenda.steps[index];
             let due = self.began + step.after;

@@ -79,29 +79,22 @@ impl Conversation {
             (None, _) => {}
         }
         let mut unmet = Vec::new();
-        for (listener, tone) in wanted {
-            let heard = self.heard_by(cx, listener);
-            let (name, unknown_format) = match listener {
-                Endpoint::Leg(index) if self.legs[index].phone.is_holding => continue,
-                Endpoint::Leg(index) => {
-                    (self.legs[index].role.to_string(), self.legs[index].phone.receiver.unknown_format)
-                }
-                Endpoint::Bot(_) => ("the bot".to_owned(), None),
-            };
-            if heard != Some(tone) {
-                let detail = if unknown_format.is_some() {
-                    ", and gets a format that it did not negotiate"
-                } else {
-                    ""
-                };
-                unmet.push(Expectation {
-                    clause: AUDIO,
-                    text: format!("{name} does not hear {tone}{detail}"),
-                    within: AUDIO_WITHIN,
-                });
+        for leg in self.legs.iter().filter(|leg| leg.phone.is_up() && !leg.phone.is_holding) {
+            if leg.phone.receiver.unknown_format.is_some() {
+                unmet.push(format!("{} gets a format that it did not negotiate", leg.role));
             }
         }
-        unmet
+        for (listener, tone) in wanted {
+            let name = match listener {
+                Endpoint::Leg(index) if self.legs[index].phone.is_holding => continue,
+                Endpoint::Leg(index) => self.legs[index].role.to_string(),
+                Endpoint::Bot(_) => "the bot".to_owned(),
+            };
+            if self.heard_by(cx, listener) != Some(tone) {
+                unmet.push(format!("{name} does not hear {tone}"));
+            }
+        }
+        unmet.into_iter().map(|text| Expectation { clause: AUDIO, text, within: AUDIO_WITHIN }).collect()
     }
 
     /// Records a digit for the customer or for its partner, and returns its key. `source` names its sender's mode.

@@ -254,11 +254,10 @@ impl Conversation {
             let call = if began <= since { "an earlier call" } else { "a new call" };
             let found =
                 format!("{call} reaches a carrier after `{}`{}", action.name(), self.circumstances(cx));
-            self.verdict.fail_unless(
-                self.verdict.if_disturbed(since, Exception::DelayedByFault),
-                RULES,
-                found,
-            );
+            // An attempt that was admitted before the change may be sent much later during a fault.
+            let exception =
+                self.verdict.if_disturbed(cx.now - Duration::from_millis(100), Exception::DelayedByFault);
+            self.verdict.fail_unless(exception, RULES, found);
         }
         if cx.has_stir
             && self.script.is_outgoing()

@@ -18,6 +18,8 @@ pub(crate) struct Expectation {
 pub(crate) struct Deadlines {
     /// Each with the start of its time.
     open: Vec<(Expectation, Instant)>,
+    /// The last update during a fault.
+    fault_at: Instant,
     is_recovering: bool,
 }
 
@@ -29,7 +31,11 @@ impl Deadlines {
             _ => now,
         };
         self.open = unmet.into_iter().map(|new| (new.clone(), start(&new))).collect();
-        self.is_recovering &= !is_calm || !self.open.is_empty();
+        if is_calm {
+            self.is_recovering &= self.open.iter().any(|(_, since)| *since <= self.fault_at);
+        } else {
+            self.fault_at = now;
+        }
         let extension = if self.is_recovering { TRANSACTION } else { Duration::ZERO };
         self.open
             .iter()
@@ -37,7 +43,7 @@ impl Deadlines {
             .map(|(open, _)| open)
     }
 
-    /// A fault has met a SIP transaction. Until all is well again, each deadline allows for its timeout.
+    /// A fault has met a SIP transaction. Until what was open at its end is met, each deadline allows for its timeout.
     pub const fn extend(&mut self) {
         self.is_recovering = true;
     }

@@ -93,7 +93,7 @@ features! {
     /// The trunk has one channel.
     OneChannel = ("one-channel", Trunk, 20),
     /// REFER is passed on.
-    PassRefer = ("pass-refer", Trunk, 15),
+    PassRefer = ("pass-refer", Trunk, 25),
     /// Orders carry a token of the tenant.
     TenantToken = ("tenant-token", Trunk, 50),
     /// The gateway's first target responds with 503.
@@ -109,7 +109,7 @@ features! {
     /// The first INVITE has no offer.
     LateOffer = ("late-offer", Call, 20),
     /// The call outlasts a session interval.
-    Long = ("long", Call, 4),
+    Long = ("long", Call, 7),
     /// A web service names the targets.
     Lookup = ("lookup", Route, 20),
     /// A web service gives no valid answer.
@@ -151,13 +151,13 @@ features! {
     /// A party presses a key.
     Digit = ("digit", Action, 80),
     /// A party hangs up or cancels.
-    HangUp = ("hang-up", Action, 30),
+    HangUp = ("hang-up", Action, 22),
     /// A transfer by REFER.
-    Blind = ("blind", Action, 35),
+    Blind = ("blind", Action, 45),
     /// A transfer by REFER with Replaces.
-    Attended = ("attended", Action, 28),
+    Attended = ("attended", Action, 35),
     /// A transfer by INVITE with Replaces.
-    Replaces = ("replaces", Action, 18),
+    Replaces = ("replaces", Action, 25),
     /// A transfer by the API.
     ApiTransfer = ("api-transfer", Action, 30),
     /// The API plays a prompt.
@@ -171,13 +171,13 @@ features! {
     /// The API pauses and resumes the recordings.
     Pause = ("pause", Action, 35),
     /// The API ends the call.
-    ApiHangUp = ("api-hang-up", Action, 12),
+    ApiHangUp = ("api-hang-up", Action, 10),
     /// The operator suspends the tenant for a while.
-    Suspend = ("suspend", Action, 12),
+    Suspend = ("suspend", Action, 15),
     /// The operator suspends the trunk and ends its calls.
-    SuspendHangUp = ("suspend-hang-up", Action, 4),
+    SuspendHangUp = ("suspend-hang-up", Action, 6),
     /// The operator blocks the tenant's destinations for a while.
-    Block = ("block", Action, 8),
+    Block = ("block", Action, 10),
     /// The operator changes the tariff.
     Reprice = ("reprice", Action, 12),
     /// The operator deletes the trunk with its numbers and flows, and applies them again later.
