@@ -308,7 +308,7 @@ fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
 
 const KEY: &str = "idempotency-key";
 const UNDECIDED: &str = "no decision within 8 s; send the request again with the same Idempotency-Key";
-const TURN: Duration = Duration::from_millis(20);
-const TURNS: u32 = 400;
+pub(crate) const TURN: Duration = Duration::from_millis(20);
+pub(crate) const TURNS: u32 = 400;
 /// The turns between two repetitions.
-const REPEAT: u32 = 20;
+pub(crate) const REPEAT: u32 = 20;

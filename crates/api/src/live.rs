@@ -1,6 +1,5 @@
 //! Live calls and homes.
 
-use crate::tenant_view::TenantView;
 use std::net::IpAddr;
 
 use axum::Extension;
@@ -15,8 +14,10 @@ use trunk::{Name, Party, Word};
 use utoipa::ToSchema;
 
 use crate::access::Caller;
+use crate::control::{REPEAT, TURN, TURNS};
 use crate::hooks::{HookRow, Hooks};
 use crate::problem::Problem;
+use crate::tenant_view::TenantView;
 
 /// Which of the live calls are wanted.
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -147,7 +148,7 @@ pub(crate) async fn call_by_id(
     Ok(Json(call(&node, find(&live, &caller, &id)?, TenantView::of(&node, &caller).as_ref())))
 }
 
-/// DELETE /v1/calls/{id}.
+/// DELETE /v1/calls/{id}. The order is repeated until the end is committed, since it can be lost with a link or a node.
 pub(crate) async fn hang_up(
     State(node): State<NodeHandle>,
     Extension(caller): Extension<Caller>,
@@ -155,12 +156,22 @@ pub(crate) async fn hang_up(
 ) -> Result<Json<HungUp>, Problem> {
     let live = node.cluster().read(cluster::State::live);
     let call = find(&live, &caller, &id)?;
-    if node.hang_up(call.id()) {
-        caller.note(&node, "ended", "call", &id, call.tenant()).await;
-        Ok(Json(HungUp { id, state: "ending" }))
-    } else {
-        Err(Problem::unavailable("the node that carries the call can't be reached; try again in a moment"))
+    let unreachable =
+        || Problem::unavailable("the node that carries the call can't be reached; try again in a moment");
+    if !node.hang_up(call.id()) {
+        return Err(unreachable());
     }
+    caller.note(&node, "ended", "call", &id, call.tenant()).await;
+    for turn in 1..=TURNS {
+        if node.cluster().read(|state| state.live_call(call.id()).is_none()) {
+            return Ok(Json(HungUp { id, state: "ending" }));
+        }
+        if turn % REPEAT == 0 {
+            node.hang_up(call.id());
+        }
+        tokio::time::sleep(TURN).await;
+    }
+    Err(unreachable())
 }
 
 /// A call's state: `answered` or `ringing`.
