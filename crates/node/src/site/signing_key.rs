@@ -69,6 +69,12 @@ impl SigningKey {
 
 impl Signing for SigningKey {
     fn signer(&self) -> Option<Arc<Signer>> {
+        // A call may follow a change of `[stir]` before the next periodic check.
+        let stir = self.site.cluster.resources().stir.clone();
+        let is_outdated = lock(&self.known).by != stir;
+        if is_outdated {
+            self.tend();
+        }
         lock(&self.known).signer.clone()
     }
 }
