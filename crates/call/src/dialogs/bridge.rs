@@ -131,7 +131,7 @@ impl Dialogs {
             // The far side has an exchange of its own in progress: glare (RFC 3261 §14.2).
             return self.answer(cx, index, 491);
         }
-        if self.awaits_numbers(cx, far, || Queued::SendOn(number)) {
+        if self.queue_if_blocked(cx, far, || Queued::SendOn(number)) {
             return;
         }
         let body = match method {

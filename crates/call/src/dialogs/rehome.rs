@@ -131,7 +131,7 @@ impl Dialogs {
                 self.not_moved(cx, side);
                 self.finish_rehoming(cx);
             }
-            Ok(()) if self.awaits_numbers(cx, side, || Queued::Rehome) => {}
+            Ok(()) if self.queue_if_blocked(cx, side, || Queued::Rehome) => {}
             Ok(()) => self.send_session(cx, side, method, &sdp),
             Err(NotNow::Ended) => {}
             // Wait for the peer's pending request or ACK first.

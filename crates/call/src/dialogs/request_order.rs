@@ -20,10 +20,9 @@ pub(crate) fn repeat_earlier<'a>(cx: &mut Scope, requests: impl Iterator<Item = 
         if cx.position_of_send(&later.bytes).is_none() {
             continue;
         }
-        let mut earlier: Vec<&Sent> =
-            open.clone().filter(|sent| must_precede(cx, sent, later)).take(COPIES_MAX).collect();
+        let mut earlier: Vec<&Sent> = open.clone().filter(|sent| must_precede(cx, sent, later)).collect();
         earlier.sort_by_key(|sent| sent.cseq);
-        for sent in earlier {
+        for sent in earlier.into_iter().take(COPIES_MAX) {
             let flow = if sent.flow.is_reliable() { later.flow } else { sent.flow };
             cx.send_before(flow, &sent.bytes, &later.bytes);
         }

@@ -58,7 +58,7 @@ impl Dialogs {
     }
 
     /// Whether a side's leg has no CSeq left, or that of a REFER is being committed. If so, the request waits for the commit.
-    pub(super) fn awaits_numbers(
+    pub(super) fn queue_if_blocked(
         &mut self,
         cx: &mut Scope,
         side: Side,
@@ -131,8 +131,10 @@ impl Dialogs {
         }
         leg.dialog.ack_timed_out();
         // A BYE does not wait for a REFER, which is then never sent.
-        self.held_for_refer.take_if(|held| *held == side);
-        if self.awaits_numbers(cx, side, || Queued::Bye(reason.clone())) {
+        if self.held_for_refer == Some(side) {
+            self.held_for_refer = None;
+        }
+        if self.queue_if_blocked(cx, side, || Queued::Bye(reason.clone())) {
             return;
         }
         let extra = match &*reason {
@@ -159,7 +161,7 @@ impl Dialogs {
 
     /// Sends a digit to a side's peer by INFO, after the response to the previous digit.
     pub fn send_digit(&mut self, cx: &mut Scope, side: Side, digit: char, ms: u16) {
-        if !cx.is_answered() || self.awaits_numbers(cx, side, || Queued::Digit(digit, ms)) {
+        if !cx.is_answered() || self.queue_if_blocked(cx, side, || Queued::Digit(digit, ms)) {
             return;
         }
         if self.is_sending(side, Method::Info) {
@@ -179,7 +181,7 @@ impl Dialogs {
             RefreshBy::Invite => (Method::Invite, media.ours(side)),
         };
         let may = self.dialog(side).is_some_and(|it| it.may_send(method, !sdp.is_empty()).is_ok());
-        if may && !self.awaits_numbers(cx, side, || Queued::Refresh(by)) {
+        if may && !self.queue_if_blocked(cx, side, || Queued::Refresh(by)) {
             self.send_session(cx, side, method, &sdp);
         }
     }
