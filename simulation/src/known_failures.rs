@@ -17,6 +17,8 @@ pub struct KnownFailure {
     invariant: &'static str,
     /// The parts of the violation's description. `|` separates alternatives.
     texts: &'static [&'static str],
+    /// The words that a conversation's circumstances must have, with alternatives in the same way.
+    circumstances: &'static [&'static str],
     /// One of these faults must have taken effect, if there are any.
     faults: &'static [Kind],
 }
@@ -28,6 +30,7 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["fast-clock-billed", "slow-clock-billed"],
         invariant: "I-50",
         texts: &["longer than the whole run"],
+        circumstances: &[],
         faults: &[Kind::ClockWrong],
     },
     KnownFailure {
@@ -35,6 +38,7 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["bye-held-without-lease"],
         invariant: "I-19",
         texts: &["the request had waited for a lease"],
+        circumstances: &[],
         faults: &[Kind::TcpHalfOpen],
     },
     KnownFailure {
@@ -42,48 +46,71 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["wrong-clock-duration"],
         invariant: "I-71",
         texts: &["a wrong duration is billed"],
-        faults: &[Kind::ClockWrong, Kind::ClockJump],
+        circumstances: &["wrong-clock"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "refused-request-keeps-old-connection",
+        plans: &["refused-request-keeps-old-connection"],
+        invariant: "I-19",
+        texts: &["the request on that was refused"],
+        circumstances: &[],
+        faults: &[],
     },
     KnownFailure {
         name: "flow-ignores-suspension",
         plans: &["flow-ignores-suspension"],
         invariant: "I-58",
-        texts: &["an earlier call reaches a carrier", "in-flow"],
+        texts: &["an earlier call reaches a carrier"],
+        circumstances: &["in-flow"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "queue-ignores-lifted-restriction",
+        plans: &["queue-ignores-lifted-restriction"],
+        invariant: "I-70",
+        texts: &["queue", "stays at Hunt"],
+        circumstances: &["restricted"],
         faults: &[],
     },
     KnownFailure {
         name: "forwarded-call-loses-incoming-rate",
         plans: &["forwarded-call-loses-incoming-rate"],
         invariant: "I-71",
-        texts: &["the rate Incoming is not charged", "second-carrier"],
+        texts: &["the rate Incoming is not charged"],
+        circumstances: &["second-carrier"],
         faults: &[],
     },
     KnownFailure {
         name: "flow-priced-by-later-resources",
         plans: &["flow-priced-by-later-resources"],
         invariant: "I-71",
-        texts: &["an amount is wrong|is not charged", "repriced|trunk-deleted"],
+        texts: &["an amount is wrong|is not charged"],
+        circumstances: &["has-flow", "repriced|trunk-deleted"],
         faults: &[],
     },
     KnownFailure {
         name: "inner-call-charged",
         plans: &["inner-call-charged"],
         invariant: "I-71",
-        texts: &["the rate Incoming is charged too often", "joined"],
+        texts: &["the rate Incoming is charged too often"],
+        circumstances: &["joined"],
         faults: &[],
     },
     KnownFailure {
         name: "refresh-refused-while-flow-dials",
         plans: &["refresh-refused-while-flow-dials"],
         invariant: "I-73",
-        texts: &["Refresh of the customer gets 491", "in-flow|redirected-by-order"],
+        texts: &["Refresh of the customer gets 491"],
+        circumstances: &["in-flow|redirected-by-order"],
         faults: &[],
     },
     KnownFailure {
         name: "info-not-converted-between-calls",
         plans: &["info-not-converted-between-calls"],
         invariant: "I-67",
-        texts: &["by Info|as Info", "to a telephone", "joined", "does not arrive"],
+        texts: &["by Info|as Info", "to a telephone", "does not arrive"],
+        circumstances: &["joined"],
         faults: &[],
     },
     KnownFailure {
@@ -91,6 +118,23 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["info-misses-bot"],
         invariant: "I-67",
         texts: &["by Info to a bot", "does not arrive"],
+        circumstances: &[],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "deleted-trunk-refuses-update",
+        plans: &["deleted-trunk-refuses-update"],
+        invariant: "I-73",
+        texts: &["Refresh of the staff gets 405"],
+        circumstances: &["trunk-deleted"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "deleted-trunk-loses-info",
+        plans: &["deleted-trunk-loses-info"],
+        invariant: "I-67",
+        texts: &["by Info|as Info", "does not arrive"],
+        circumstances: &["trunk-deleted"],
         faults: &[],
     },
     KnownFailure {
@@ -99,15 +143,24 @@ pub const ALL: &[KnownFailure] = &[
         invariant: "I-72",
         texts: &[
             "`lookup-failed` is|`prompt-missing` is|`stream-failed` is|`queue-overflow` is|`transfer-failed` is",
-            "disturbed",
         ],
+        circumstances: &["cluster-changed"],
         faults: &[],
     },
     KnownFailure {
         name: "recorder-in-another-network",
         plans: &["recorder-in-another-network"],
         invariant: "I-68",
-        texts: &["Siprec is incomplete", "other-network"],
+        texts: &["Siprec is incomplete"],
+        circumstances: &["other-network"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "tls-binding-at-another-home",
+        plans: &["tls-binding-at-another-home"],
+        invariant: "I-70",
+        texts: &["stays at Hunt"],
+        circumstances: &["registered-over-tls", "cluster-changed|fixed-home"],
         faults: &[],
     },
     KnownFailure {
@@ -115,13 +168,7 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["transfer-refused-by-old-resources"],
         invariant: "I-61",
         texts: &["is suspended"],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "outage-not-reported",
-        plans: &["outage-not-reported"],
-        invariant: "I-68",
-        texts: &["after an outage that no event reports"],
+        circumstances: &["restricted"],
         faults: &[],
     },
     KnownFailure {
@@ -129,21 +176,26 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["flow-offer-loses-interface"],
         invariant: "I-12",
         texts: &["under version 1: Some((\"o=", "172.16.|2001:db8:"],
+        circumstances: &[],
         faults: &[],
     },
     KnownFailure {
         name: "prompt-keeps-old-codec",
         plans: &["prompt-keeps-old-codec"],
         invariant: "I-66",
-        texts: &["a format that it did not negotiate", "recoded"],
+        texts: &["a format that it did not negotiate"],
+        circumstances: &["recoded", "in-flow|played"],
         faults: &[],
     },
 ];
 
 /// The entry whose invariant and text a violation has, whatever the faults were.
 pub(crate) fn described_by(violation: &Violation) -> Option<&'static KnownFailure> {
+    let bracketed = violation.found.split('[').skip(1).filter_map(|rest| Some(rest.split_once(']')?.0));
+    let words: Vec<&str> = bracketed.flat_map(str::split_whitespace).collect();
     ALL.iter().find(|known| {
         violation.clause.split(' ').any(|word| word == known.invariant)
+            && known.circumstances.iter().all(|part| part.split('|').any(|word| words.contains(&word)))
             && known.texts.iter().all(|part| part.split('|').any(|text| violation.found.contains(text)))
     })
 }
@@ -164,16 +216,22 @@ mod tests {
     #[test]
     fn a_violation_is_known_only_with_the_invariant_the_text_and_the_fault() {
         for known in ALL {
+            let circumstances = known.circumstances.join(" ").replace('|', " ");
             let violation = Violation {
                 at: Instant::ZERO,
                 step: 1,
                 clause: known.invariant,
-                found: known.texts.join(" "),
+                found: format!("{} [{circumstances}]", known.texts.join(" ")),
             };
             let effects: Vec<_> = known.faults.iter().map(|kind| (*kind, 1)).collect();
             assert_eq!(find(&violation, &effects), Some(known));
             assert_eq!(find(&violation, &[]).is_some(), known.faults.is_empty());
             assert_eq!(find(&Violation { clause: "I-500", ..violation.clone() }, &effects), None);
+            let found = format!("{} [] {circumstances}", known.texts.join(" "));
+            assert_eq!(
+                find(&Violation { found, ..violation.clone() }, &effects).is_some(),
+                circumstances.is_empty()
+            );
             assert_eq!(find(&Violation { found: known.texts[1..].join(" "), ..violation }, &effects), None);
         }
     }

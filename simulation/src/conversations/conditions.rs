@@ -18,6 +18,8 @@ pub(super) struct Conditions {
     fault_at: Option<Instant>,
     /// The life of each ready node, its leader, and the sum of the epochs of all homes.
     cluster: Vec<(u64, u64, Option<u64>, u64)>,
+    /// When that changed.
+    changes: Vec<Instant>,
 }
 
 impl Conditions {
@@ -27,6 +29,7 @@ impl Conditions {
             outages: plan.outages.clone(),
             fault_at: None,
             cluster: Vec::new(),
+            changes: Vec::new(),
         }
     }
 
@@ -47,6 +50,9 @@ impl Conditions {
         let has_changed = cluster != self.cluster || cluster.is_empty() || !is_serving;
         if has_begun && has_changed || self.faults.iter().any(|fault| disturbs(fault, now)) {
             self.fault_at = Some(now);
+        }
+        if cluster != self.cluster {
+            self.changes.push(now);
         }
         self.cluster = cluster;
     }
@@ -79,9 +85,17 @@ impl Conditions {
         })
     }
 
-    /// Whether any service is not in good health.
-    pub fn has_outage(&self, now: Instant) -> bool {
-        self.outages.iter().any(|outage| (outage.from..outage.until).contains(&now))
+    /// The services that are not in good health.
+    pub fn unhealthy(&self, now: Instant) -> impl Iterator<Item = Option<Service>> {
+        self.outages
+            .iter()
+            .filter(move |outage| (outage.from..outage.until).contains(&now))
+            .map(|outage| outage.service)
+    }
+
+    /// Whether a node, the leader or a home changed in an interval, or in the recovery after it.
+    pub fn has_cluster_changed(&self, from: Instant, until: Instant) -> bool {
+        self.changes.iter().any(|at| (from..=until + RECOVERY).contains(at))
     }
 }
 

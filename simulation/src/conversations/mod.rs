@@ -169,14 +169,17 @@ impl Conversations {
             for exception in &verdict.exceptions {
                 world.effects.except(number, *exception);
             }
-            // A call with a corrupted message is counted as an exception, and only has to end.
-            if !world.effects.is_forged(number) {
-                for (at, clause, found) in &verdict.violations {
+            // A call with a corrupted message is counted as an exception. Pauses and balances hold for it too.
+            for (at, clause, found) in &verdict.violations {
+                if !world.effects.is_forged(number) || [oracle::PAUSED, oracle::BALANCE].contains(clause) {
                     oracle.found(*at, clause, format!("call #{number}: {found}"));
                 }
             }
             let mut features = verdict.features.clone();
             features.0.extend(of_world.iter().filter(|(is_on, _)| *is_on).map(|(_, feature)| feature));
+            if features.has(Feature::Direct) {
+                features.0.remove(&Feature::Kernel);
+            }
             played.push(Played { number, features, is_disturbed: verdict.disturbed_at.is_some() });
         }
         played

@@ -86,7 +86,7 @@ impl Operator {
     }
 
     pub fn begin(&mut self, now: Instant, hosts: &Hosts, action: Feature) {
-        assert!(self.is_idle());
+        assert!(self.is_idle(), "one change at a time");
         self.changes.push(Change { action, requested: now, confirmed: None, revoked: None, finished: None });
         let name = hosts.name();
         let is_repriced = self.changes.iter().any(|change| change.action == Feature::Reprice);

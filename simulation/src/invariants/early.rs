@@ -238,6 +238,11 @@ impl Invariant for NothingEarly {
             return None;
         }
         let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
+        if crate::conversations::conversation_of(number).is_some() {
+            // An emergency call tries every gateway, also those of plain calls.
+            self.effects.except(number, Exception::Unavailable);
+            return None;
+        }
         let promise = self.promise(&message, to_callee)?;
         let sender = sent.node(node)?;
         let known = known(sender, sent.nodes, number);

@@ -238,6 +238,9 @@ fn exception_for_violation(
         Violation::UnexpectedResponse { status: 481, method: "INVITE" } => {
             is_after_the_other(end, at, story, judged).then_some(Exception::RequestAfterEnd)
         }
+        Violation::Missing { header: "ACK of a second answer" } => {
+            judged.effects.any_took_none(end.began, at).then_some(Exception::ByeBeforeAck)
+        }
         Violation::ForkLeft => is_said_to_a_lost_home(end, judged).then_some(Exception::FixedHomeLost),
         // The challenge of a finished attempt is not recorded, so the ACK of its late 2xx has no credentials.
         Violation::Credentials(NO_PROOF) => {

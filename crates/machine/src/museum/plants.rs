@@ -99,7 +99,7 @@ pub static PLANTS: &[Plant] = &[
     plant("money-passed-over", "a call is let in though its tenant has no money left", "I-50"),
     plant("money-kept-aside", "a cancelled call keeps the money that was set aside for it", "I-50"),
     plant("cost-taken-twice", "a tenant pays twice for a call", "I-50"),
-    plant("menu-begins-anew", "a successor reads a menu from its beginning", "I-51"),
+    plant("menu-begins-anew", "a successor reads a menu from its beginning", "I-51").within(CONVERSATIONS),
     plant("cseq-reused", "a successor goes on with its predecessor's CSeqs", "signalwire/freeswitch#1833"),
     plant("tags-swapped", "a successor swaps the tags of the caller's leg", "signalwire/freeswitch#2037")
         .within("--only crash"),
@@ -272,25 +272,34 @@ pub static PLANTS: &[Plant] = &[
     plant("election-timer-fixed", "the election timeout does not grow after a failed election", "I-59")
         .within("--only far-apart"),
     plant("emergency-needs-the-log", "a node that can't write its log refuses an emergency call", "I-27"),
-    plant("forward-without-payer", "a leg that a delivery list forwards names no payer", "I-58"),
+    plant("forward-without-payer", "a leg that a delivery list forwards names no payer", "I-58")
+        .within(CONVERSATIONS),
     plant(
         "transfer-forgotten",
         "a successor does not continue a transfer whose target is being called",
         "I-61",
-    ),
-    plant("refer-passed-before-commit", "a REFER is passed on before its CSeq is committed", "I-61"),
-    plant("transferor-keeps-channel", "a leg that a transfer has replaced keeps its slot", "I-62"),
-    plant("recorder-invited-again", "a successor begins a second dialog with the recorder", "I-64"),
-    plant("queue-in-any-order", "a freed channel goes to whichever caller asks first", "I-65"),
-    plant("other-law-dropped", "no audio passes between PCMA and PCMU", "I-66"),
-    plant("info-digit-twice", "a digit that came as INFO is sent twice", "I-67"),
-    plant("recording-not-continued", "a successor does not continue a file", "I-68"),
-    plant("pause-forgotten", "a successor records a paused call", "I-69"),
-    plant("queue-tries-once", "a queue does not call a busy target again", "I-70"),
-    plant("longest-wait-ignored-while-ringing", "a queue does not overflow while a target rings", "I-70"),
-    plant("last-second-free", "a second that has begun is not charged", "I-71"),
-    plant("events-forgotten", "a successor drops the committed events of a call", "I-72"),
-    plant("prompt-for-the-other-leg", "the API's prompt is played to the wrong party", "I-73"),
+    )
+    .within(CONVERSATIONS),
+    plant("refer-passed-before-commit", "a REFER is passed on before its CSeq is committed", "I-61")
+        .within(CONVERSATIONS),
+    plant("transferor-keeps-channel", "a leg that a transfer has replaced keeps its slot", "I-62")
+        .within(CONVERSATIONS),
+    plant("recorder-invited-again", "a successor begins a second dialog with the recorder", "I-64")
+        .within(CONVERSATIONS),
+    plant("queue-in-any-order", "a freed channel goes to whichever caller asks first", "I-65")
+        .within(CONVERSATIONS),
+    plant("other-law-dropped", "no audio passes between PCMA and PCMU", "I-66").within(CONVERSATIONS),
+    plant("info-digit-twice", "a digit that came as INFO is sent twice", "I-67").within(CONVERSATIONS),
+    plant("recording-not-continued", "a successor does not continue a file", "I-68").within(CONVERSATIONS),
+    plant("pause-forgotten", "a successor records a paused call", "I-69").within(CONVERSATIONS),
+    plant("queue-tries-once", "a queue does not call a busy target again", "I-70").within(CONVERSATIONS),
+    plant("longest-wait-ignored-while-ringing", "a queue does not overflow while a target rings", "I-70")
+        .within(CONVERSATIONS),
+    plant("last-second-free", "a second that has begun is not charged", "I-71").within(CONVERSATIONS),
+    plant("events-forgotten", "a successor drops the committed events of a call", "I-72")
+        .within(CONVERSATIONS),
+    plant("prompt-for-the-other-leg", "the API's prompt is played to the wrong party", "I-73")
+        .within(CONVERSATIONS),
     plant("failed-batch-skipped", "a batch that the sink refused counts as delivered", "I-75"),
     plant("sink-backlog-skipped", "a new deliverer begins after the newest CDR", "I-75"),
     plant("only-resources-restored", "a restore leaves out balances and tokens", "I-76"),
@@ -298,7 +307,8 @@ pub static PLANTS: &[Plant] = &[
         "request-overtakes-lost-one",
         "a request is sent before an earlier one whose first copy never left",
         "I-12",
-    ),
+    )
+    .by_test("a_lost_request_is_repeated_before_a_later_one"),
     plant(
         "former-leader-awaited",
         "a voter that is linked to a former leader refuses a leader that it does not know",
@@ -507,3 +517,6 @@ impl Plant {
 const fn plant(name: &'static str, what: &'static str, lesson: &'static str) -> Plant {
     Plant { name, what, lesson, world: "", test: None }
 }
+
+/// Worlds in which conversations meet crashes.
+const CONVERSATIONS: &str = "--only crash --calls 0 --conversations";

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::legs::Role;
 use super::route::Stage;
 use super::{Context, Conversation, Phase};
 use crate::conversations::oracle::{AUDIO, Endpoint, Expectation};
@@ -51,13 +52,13 @@ impl Conversation {
         self.check_sources(cx);
         let mut exchanged = Vec::new();
         if let (Phase::Running, Some(customer)) = (self.phase, self.customer()) {
-            let heard = self.heard_by(cx, Endpoint::Leg(customer));
+            let heard = self.tone_at(cx, Endpoint::Leg(customer));
             self.follow_transfer(cx, heard);
             self.follow_route(cx, customer, heard);
             if let Some((far, _)) = self.steady
                 && !self.orders.may_be_paused()
             {
-                exchanged.extend([heard, self.heard_by(cx, far)].into_iter().flatten());
+                exchanged.extend([heard, self.tone_at(cx, far)].into_iter().flatten());
             }
         }
         self.copies.advance(cx.now, self.verdict.disturbed_at != Some(cx.now), &exchanged);
@@ -90,11 +91,40 @@ impl Conversation {
                 Endpoint::Leg(index) => self.legs[index].role.to_string(),
                 Endpoint::Bot(_) => "the bot".to_owned(),
             };
-            if self.heard_by(cx, listener) != Some(tone) {
+            if self.tone_at(cx, listener) != Some(tone) {
                 unmet.push(format!("{name} does not hear {tone}"));
             }
         }
         unmet.into_iter().map(|text| Expectation { clause: AUDIO, text, within: AUDIO_WITHIN }).collect()
+    }
+
+    /// The parties that receive the customer or its partner, although they are not connected to it.
+    pub(super) fn expected_silence(&self, cx: &Context<'_>) -> Vec<Expectation> {
+        let requested = self.transfer.as_ref().filter(|transfer| transfer.is_under_way());
+        let routes = || self.route.iter().chain(requested.and_then(|transfer| transfer.route.as_ref()));
+        let mut outsiders = Vec::new();
+        for (index, leg) in self.legs.iter().enumerate() {
+            let is_target = routes().any(|route| leg.role == Role::Staff(route.index));
+            if leg.role != Role::Customer && self.partner != Some(index) && !is_target {
+                outsiders.push((Endpoint::Leg(index), leg.role.to_string()));
+            }
+        }
+        for (index, stream) in self.streams.iter().enumerate().filter(|(_, stream)| stream.is_bot()) {
+            if routes().all(|route| route.index != stream.number.route) {
+                outsiders.push((Endpoint::Bot(index), "the bot".to_owned()));
+            }
+        }
+        let mut unmet = Vec::new();
+        for speaker in [self.customer(), self.partner].into_iter().flatten() {
+            let tone = self.legs[speaker].phone.tone;
+            for (_, name) in
+                outsiders.iter().filter(|(listener, _)| self.tone_at(cx, *listener) == Some(tone))
+            {
+                let text = format!("{name} receives {tone} without being connected");
+                unmet.push(Expectation { clause: AUDIO, text, within: SILENCE_WITHIN });
+            }
+        }
+        unmet
     }
 
     /// Records a digit for the customer or for its partner, and returns its key. `source` names its sender's mode.
@@ -123,7 +153,7 @@ impl Conversation {
         )
     }
 
-    pub(super) fn heard_by(&self, cx: &Context<'_>, endpoint: Endpoint) -> Option<Tone> {
+    pub(super) fn tone_at(&self, cx: &Context<'_>, endpoint: Endpoint) -> Option<Tone> {
         match endpoint {
             Endpoint::Leg(index) => self.legs[index].phone.receiver.detector.current(cx.now),
             Endpoint::Bot(index) => self.streams[index].tracks[0].detector.current(cx.now),
@@ -176,7 +206,7 @@ impl Conversation {
         let bots = (0..self.streams.len()).filter(|index| self.streams[*index].is_bot()).map(Endpoint::Bot);
         let listeners: Vec<Endpoint> = (0..self.legs.len()).map(Endpoint::Leg).chain(bots).collect();
         for listener in listeners {
-            let found = match self.heard_by(cx, listener) {
+            let found = match self.tone_at(cx, listener) {
                 Some(Tone::Voice(other, _)) if other != self.script.id => {
                     format!("call #{}", super::call_number(other))
                 }
@@ -190,5 +220,7 @@ impl Conversation {
     }
 }
 
+/// Packets in transit, and the detection.
+const SILENCE_WITHIN: Duration = Duration::from_millis(700);
 /// A prompt of the API, a digit and the detection.
 const AUDIO_WITHIN: Duration = Duration::from_millis(1_500);

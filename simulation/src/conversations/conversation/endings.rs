@@ -7,7 +7,7 @@ use trunk::Transport;
 
 use super::legs::Role;
 use super::route::Stage;
-use super::{Context, Conversation, Phase};
+use super::{BANS, Context, Conversation, Phase};
 use crate::conversations::oracle::{ENDS, Expectation, SURVIVES};
 use crate::conversations::parties::Ending;
 use crate::conversations::script::Feature;
@@ -17,8 +17,7 @@ use crate::services::Service;
 impl Context<'_> {
     /// Whether the operator or the spending cap may have forbidden a new leg since a time.
     pub(super) fn is_restricted(&self, since: Instant) -> bool {
-        let bans = [Feature::Suspend, Feature::SuspendHangUp, Feature::Block, Feature::Delete];
-        self.operator.may_have_applied(&bans, since) || self.is_near_cap
+        self.operator.may_have_applied(&BANS, since) || self.is_near_cap
     }
 
     /// The same, or the trunk may have been full.
@@ -102,7 +101,19 @@ impl Conversation {
         let is_emergency = self.has(Feature::Emergency)
             && self.reached.is_empty()
             && !cx.operator.may_have_applied(&[Feature::Delete], since);
-        if is_emergency || !cx.may_refuse(since) && !needs_two_channels {
+        // Blocked destinations and the spending cap do not concern a free call to the PBX.
+        let is_free = self.route.as_ref().is_some_and(|route| route.index == 0)
+            && !self.script.is_outgoing()
+            && !self.has(Feature::Placed)
+            && !self.has(Feature::Forward)
+            && !cx.hosts.has(Feature::TollFree);
+        let may_be_refused = if is_free {
+            cx.operator.may_have_applied(&[Feature::Suspend, Feature::SuspendHangUp, Feature::Delete], since)
+                || cx.channel_taken >= Some(since)
+        } else {
+            cx.may_refuse(since)
+        };
+        if is_emergency || !may_be_refused && !needs_two_channels {
             let found = format!("the route ({features}) fails: {how}{}", self.circumstances(cx));
             self.verdict.fail_unless(
                 self.verdict.if_disturbed(since, Exception::Unavailable),
@@ -138,18 +149,9 @@ impl Conversation {
 
     /// The legs that have no part in the conversation any more.
     pub(super) fn expected_ends(&self) -> Vec<Expectation> {
-        let pending = self.transfer.as_ref().filter(|transfer| transfer.route.is_some());
-        let routes = [self.route.as_ref(), pending.and_then(|transfer| transfer.route.as_ref())];
         let mut unmet = Vec::new();
         for (index, leg) in self.legs.iter().enumerate().filter(|(_, leg)| leg.phone.is_live()) {
-            let has_part = match leg.role {
-                Role::Customer => self.customer().is_none_or(|customer| customer == index),
-                Role::Consultation => pending.is_some(),
-                Role::Staff(route) | Role::Absent(route) => {
-                    self.partner == Some(index) || routes.iter().flatten().any(|known| known.index == route)
-                }
-            };
-            if !has_part || self.phase != Phase::Running {
+            if !self.has_part(index) || self.phase != Phase::Running {
                 unmet.push(Expectation {
                     clause: ENDS,
                     text: format!("{} is not released", leg.role),
@@ -158,6 +160,18 @@ impl Conversation {
             }
         }
         unmet
+    }
+
+    fn has_part(&self, leg: usize) -> bool {
+        let pending = self.transfer.as_ref().and_then(|transfer| transfer.route.as_ref());
+        match self.legs[leg].role {
+            Role::Customer => self.customer().is_none_or(|customer| customer == leg),
+            Role::Consultation => pending.is_some(),
+            Role::Staff(route) | Role::Absent(route) => {
+                self.partner == Some(leg)
+                    || self.route.iter().chain(pending).any(|known| known.index == route)
+            }
+        }
     }
 
     /// The exception for a message that never arrived, if a fault explains that.

@@ -71,6 +71,15 @@ impl Conversation {
         let index = called.map(|number| number.route).or(self.routes_mut().last().map(|route| route.index));
         let index = index.unwrap_or_default();
         self.check_rules(cx, device, invite, party);
+        if called.is_some() && device != Device::Carrier && self.reached.contains(&index) {
+            let number = self.call_number();
+            let late = cx.effects.lateness(number).map(|_| Exception::LateMessage);
+            let found = format!(
+                "route {index} is called again after its person was reached{}",
+                self.circumstances(cx)
+            );
+            self.verdict.fail_unless(cx.effects.harm_to(number).or(late), TRANSFER, found);
+        }
         let route = self.routes_mut().find(|route| route.index == index);
         let status = match route {
             _ if device == Device::Carrier => 200,

@@ -28,6 +28,7 @@ use crate::fault::Effects;
 use crate::invariants::Exception;
 use crate::members::Members;
 use crate::plan::node_at;
+use crate::services::Service;
 use actions::Agenda;
 use legs::{Leg, Role};
 use orders::Orders;
@@ -72,6 +73,8 @@ pub(super) struct Conversation {
     is_redirected_by_order: bool,
     /// When a node first sent one of its messages into a half-open connection.
     half_open_at: Option<Instant>,
+    /// The earliest time of the next OPTIONS.
+    probe_at: Instant,
     /// With whom, and since when, the customer has had an unchanged two-way session.
     steady: Option<(Endpoint, Instant)>,
     orders: Orders,
@@ -109,6 +112,7 @@ impl Conversation {
             is_transferred: false,
             is_redirected_by_order: false,
             half_open_at: None,
+            probe_at: Instant::ZERO,
             steady: None,
             orders: Orders::default(),
             digits: Digits::default(),
@@ -166,12 +170,13 @@ impl Conversation {
                 unmet.extend(self.expected_progress(cx));
                 unmet.extend(self.expected_changes());
                 unmet.extend(self.expected_audio(cx));
+                unmet.extend(self.expected_silence(cx));
             }
             Phase::Ending(_) if self.legs.iter().any(|leg| leg.phone.is_live()) => {}
             Phase::Ending(_) => self.phase = Phase::Over(cx.now),
         }
         unmet.extend(self.expected_ends());
-        if cx.conditions.has_outage(cx.now) {
+        if cx.conditions.unhealthy(cx.now).any(|service| self.uses(service)) {
             self.note(Feature::Outage);
         }
         let is_calm = self.is_calm(cx);
@@ -183,7 +188,33 @@ impl Conversation {
         }
         if let Some(overdue) = self.deadlines.update(cx.now, is_calm, unmet).cloned() {
             self.miss(cx, overdue);
+        } else if self.deadlines.needs_extension(cx.now) {
+            self.verdict.exceptions.insert(Exception::DelayedByFault);
+            self.probe_legs(cx);
         }
+    }
+
+    /// A party whose BYE may have been lost asks whether its dialog still exists.
+    fn probe_legs(&mut self, cx: &mut Context<'_>) {
+        if cx.now < self.probe_at || cx.effects.harm_to(self.call_number()).is_none() {
+            return;
+        }
+        self.probe_at = cx.now + PROBE_INTERVAL;
+        for leg in self.legs.iter().filter(|leg| leg.phone.is_up()) {
+            leg.phone.send(&mut cx.devices[leg.phone.device], "OPTIONS", &[], "");
+        }
+    }
+
+    /// Whether the conversation depends on a service now. `None` stands for the recorders.
+    fn uses(&self, service: Option<Service>) -> bool {
+        let features: &[Feature] = match service {
+            None => &[Feature::Siprec],
+            Some(Service::Storage) => &[Feature::File, Feature::Required, Feature::Record],
+            Some(Service::Streams) => &[Feature::Listen, Feature::Bot, Feature::BotFails],
+            Some(Service::Lookups) => &[Feature::Lookup, Feature::LookupFails],
+        };
+        self.verdict.features.has_any(features)
+            || self.route.as_ref().is_some_and(|route| route.features.has_any(features))
     }
 
     fn begin(&mut self, cx: &mut Context<'_>) {
@@ -235,7 +266,23 @@ impl Conversation {
 
     /// The words by which the signatures of known failures tell conversations apart.
     fn circumstances(&self, cx: &Context<'_>) -> String {
+        let mut routes = self.script.steps.iter().map(|step| &step.route).chain([&self.script.features]);
+        let is_registered_over_tls = cx.hosts.transport(Device::Pbx) == trunk::Transport::Tls
+            && (cx.hosts.has(Feature::Registered) || cx.hosts.has(Feature::Bindings));
         let words = [
+            (routes.any(|route| route.has_any(&Feature::OF_FLOWS)), "has-flow"),
+            (is_registered_over_tls, "registered-over-tls"),
+            (cx.operator.may_have_applied(&BANS, self.began), "restricted"),
+            (cx.conditions.has_cluster_changed(self.began, self.ended(cx)), "cluster-changed"),
+            (
+                cx.conditions.had_fault(
+                    &[crate::fault::Kind::ClockWrong, crate::fault::Kind::ClockJump],
+                    Instant::ZERO,
+                    self.ended(cx),
+                ),
+                "wrong-clock",
+            ),
+            (self.verdict.features.has(Feature::Play), "played"),
             (self.is_transferred || self.has(Feature::Placed), "joined"),
             (self.transfer.is_some(), "transferring"),
             (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
@@ -283,5 +330,8 @@ impl Conversation {
     }
 }
 
+/// The changes by which the operator forbids new legs.
+const BANS: [Feature; 4] = [Feature::Suspend, Feature::SuspendHangUp, Feature::Block, Feature::Delete];
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// A node gives up a connection after 20 s without an acknowledgement.
 const HALF_OPEN: Duration = Duration::from_secs(22);

@@ -221,7 +221,7 @@ impl Conversation {
                 self.copies.start(cx.now, CopyKind::Listener);
                 self.note(Feature::Listen);
             }
-            Order::Pause => self.speak_secretly(cx),
+            Order::Pause => self.send_pause_markers(cx),
             Order::Resume => self.orders.pause = Pause::Off,
             Order::HangUp => {
                 self.note(Feature::ApiHangUp);
@@ -233,7 +233,7 @@ impl Conversation {
         }
     }
 
-    fn speak_secretly(&mut self, cx: &mut Context<'_>) {
+    fn send_pause_markers(&mut self, cx: &mut Context<'_>) {
         self.note(Feature::Pause);
         self.events.push("recording-paused");
         self.orders.pause = Pause::Secret(cx.now + SECRET);
@@ -249,6 +249,9 @@ impl Conversation {
     fn handle_refusal(&mut self, cx: &mut Context<'_>, order: Order, since: Instant, response: &Response) {
         let detail = serde_json::from_str::<Value>(&response.body).unwrap_or_default()["detail"].to_string();
         let found = format!("{order:?} gets {} {detail}", response.status);
+        if matches!(response.status, 400 | 500) {
+            self.verdict.fail(REQUESTS, format!("{found}{}", self.circumstances(cx)));
+        }
         let is_connected = match order {
             Order::Search => return,
             Order::Place => return self.fail_route(cx, &found),
@@ -259,9 +262,9 @@ impl Conversation {
         if let Order::Digit(key) = order {
             self.digits.withdraw(key);
         }
-        let is_fair =
+        let is_allowed =
             response.status == 409 && (cx.hosts.has(Feature::Direct) || detail.contains("has ended"));
-        if is_connected && !is_fair && self.phase == Phase::Running {
+        if is_connected && !is_allowed && self.phase == Phase::Running {
             let found = format!("{found}{}", self.circumstances(cx));
             self.verdict.fail_unless(
                 self.verdict.if_disturbed(since, Exception::Unavailable),
@@ -272,7 +275,7 @@ impl Conversation {
     }
 
     fn send(&mut self, cx: &Context<'_>, order: Order, request: Request) {
-        assert!(self.orders.pending.is_none());
+        assert!(self.orders.pending.is_none(), "one order at a time");
         tracing::debug!("#{} {order:?} {}", self.call_number(), request.body);
         self.orders.count += 1;
         let idempotency_key = Some(format!("{}-{}", self.script.id, self.orders.count));

@@ -9,7 +9,7 @@ use super::legs::Leg;
 use super::{Context, Conversation, Phase};
 use crate::conversations::numbers::Number;
 use crate::conversations::oracle::{
-    CHANNELS, CarrierLeg, Copy, CopyKind, ENDS, EVENTS, RECORDER, judge_prices,
+    CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PRICED, RECORDER, Recording, judge_prices, millionths,
 };
 use crate::conversations::parties::{Receiver, Recorder};
 use crate::conversations::script::Feature;
@@ -38,6 +38,11 @@ impl Conversation {
         let legs: Vec<CarrierLeg> = self.legs.iter().filter_map(|leg| self.carrier_leg(cx, leg)).collect();
         judge_prices(&legs, &records, &context, &mut self.verdict);
         self.judge_links(&records, &context);
+        for record in records.iter().filter(|record| millionths(&record["amount"]) != 0) {
+            if record["tenant"] != cx.hosts.name().as_str() {
+                self.verdict.fail(PRICED, format!("the tenant {} is charged{context}", record["tenant"]));
+            }
+        }
 
         let events: Vec<&str> = records
             .iter()
@@ -62,7 +67,7 @@ impl Conversation {
             let is_reported = kind.failure_events().iter().any(has_event);
             let is_siprec = kind == CopyKind::Siprec;
             match (had_outage || is_siprec && is_disturbed, is_reported) {
-                _ if is_siprec && cx.conditions.had_fault(&[Kind::Corruption], self.began, cx.now) => {
+                _ if is_siprec && cx.conditions.had_fault(&[Kind::Corruption], self.began, ended) => {
                     Ok(Exception::CorruptedMessage)
                 }
                 (true, true) => Ok(Exception::ServiceOutage),
@@ -73,7 +78,7 @@ impl Conversation {
         self.copies.judge(self.script.id, &copies, &context, explain, &mut self.verdict);
     }
 
-    fn ended(&self, cx: &Context<'_>) -> machine::Instant {
+    pub(super) fn ended(&self, cx: &Context<'_>) -> machine::Instant {
         if let Phase::Over(at) = self.phase { at } else { cx.now }
     }
 
@@ -92,7 +97,8 @@ impl Conversation {
         Some(CarrierLeg {
             rate: leg.rate?,
             is_certain: phone.is_confirmed && (phone.is_caller || leg.was_connected),
-            duration: is_exact.then(|| (ended.since(answered), last.since(answered))),
+            duration: (ended.since(answered), last.since(answered)),
+            is_exact,
             is_repriced: match change {
                 _ if leg.is_timing_disturbed && change.is_some() => None,
                 Some(change)
@@ -113,6 +119,14 @@ impl Conversation {
         let consultations = (1..)
             .zip(steps)
             .filter(|(route, step)| step.action == Feature::Attended && !self.reached.contains(route));
+        for link in records.iter().map(|record| &record["linked_id"]).filter(|link| !link.is_null()) {
+            if records.iter().all(|record| record["id"] != *link) {
+                self.verdict.fail(
+                    CHANNELS,
+                    format!("a record is linked to {link}, which is not of this call{context}"),
+                );
+            }
+        }
         let roots = records.iter().filter(is_root).count();
         if roots > 1 + consultations.count() {
             self.verdict.fail(CHANNELS, format!("{roots} answered records have no link{context}"));
@@ -120,16 +134,17 @@ impl Conversation {
     }
 
     /// The copies at recorders and listeners, which must have been closed. I-64.
-    fn live_copies(&mut self, cx: &Context<'_>, recorder: &Recorder) -> Vec<Copy> {
+    fn live_copies(&mut self, cx: &Context<'_>, recorder: &Recorder) -> Vec<Recording> {
         let mut copies = Vec::new();
         let mut calls = BTreeSet::new();
         let context = self.circumstances(cx);
+        let closed = self.ended(cx) + Duration::from_secs(4);
         let outage = |kind: CopyKind| {
-            cx.conditions.had_outage(kind.service(), self.began, cx.now).then_some(Exception::ServiceOutage)
+            cx.conditions.had_outage(kind.service(), self.began, closed).then_some(Exception::ServiceOutage)
         };
         let corruption = cx
             .conditions
-            .had_fault(&[Kind::Corruption], self.began, cx.now)
+            .had_fault(&[Kind::Corruption], self.began, closed)
             .then_some(Exception::CorruptedMessage);
         for session in recorder.sessions.iter().filter(|session| session.conversation == Some(self.script.id))
         {
@@ -163,21 +178,25 @@ impl Conversation {
     }
 }
 
-fn copy_of(kind: CopyKind, tracks: &[Receiver; 2]) -> Copy {
+fn copy_of(kind: CopyKind, tracks: &[Receiver; 2]) -> Recording {
     let keys =
         tracks.iter().flat_map(|track| track.digits.iter().map(|(key, _)| key).chain(&track.detector.keys));
-    Copy {
+    Recording {
         kind,
         keys: keys.copied().collect(),
         tracks: tracks.each_ref().map(|track| track.detector.frames.clone()),
     }
 }
 
-fn read_file(frames: &[[i16; 2]]) -> Copy {
+fn read_file(frames: &[[i16; 2]]) -> Recording {
     let [left, right] = [0, 1].map(|channel| {
         let mut detector = Detector::default();
         detector.push(machine::Instant::ZERO, frames.iter().map(|frame| frame[channel]));
         detector
     });
-    Copy { kind: CopyKind::File, keys: [left.keys, right.keys].concat(), tracks: [left.frames, right.frames] }
+    Recording {
+        kind: CopyKind::File,
+        keys: [left.keys, right.keys].concat(),
+        tracks: [left.frames, right.frames],
+    }
 }

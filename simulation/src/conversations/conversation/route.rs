@@ -96,7 +96,7 @@ impl Route {
     }
 
     /// The caller hears 20 ms of a part of the menu. Returns how far at least the menu has gone back.
-    fn hear_menu(&mut self, now: Instant, part: u8) -> Duration {
+    fn follow_menu(&mut self, now: Instant, part: u8) -> Duration {
         self.enter(now, Stage::Menu);
         let start = MENU_PART * u32::from(part);
         if part == 3 && self.position <= start {
@@ -189,7 +189,7 @@ impl Conversation {
         match heard {
             _ if route.follows_flow && now < route.began + Duration::from_secs(1) => {}
             Some(Tone::Menu(part)) if route.features.has(Feature::Menu) => {
-                let repeated = route.hear_menu(now, part);
+                let repeated = route.follow_menu(now, part);
                 if repeated > REPEATED_MAX && !route.follows_flow {
                     let is_delayed = cx.conditions.had_fault(&[Kind::Delay], route.began, now);
                     self.verdict.fail_unless(

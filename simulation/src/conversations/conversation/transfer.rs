@@ -32,6 +32,7 @@ pub(super) struct Transfer {
     refer: Option<u32>,
     is_accepted: bool,
     is_success_reported: bool,
+    is_failure_reported: bool,
     is_passed_on: bool,
 }
 
@@ -83,6 +84,7 @@ impl Conversation {
             refer: None,
             is_accepted: false,
             is_success_reported: false,
+            is_failure_reported: false,
             is_passed_on: false,
         });
         self.poll_transfer(cx);
@@ -95,7 +97,7 @@ impl Conversation {
         if !transfer.is_requested {
             let has_consulted = transfer.consultation.is_none_or(|leg| {
                 self.legs[leg].phone.is_stable()
-                    && self.speaker_of(self.heard_by(cx, Endpoint::Leg(leg)), route.index).is_some()
+                    && self.speaker_of(self.tone_at(cx, Endpoint::Leg(leg)), route.index).is_some()
             });
             if transfer.is_unreported()
                 || has_consulted && transfer.transferor.is_some_and(|leg| self.legs[leg].phone.is_stable())
@@ -175,12 +177,16 @@ impl Conversation {
             }
             Event::Notified { status: 200, .. } => {
                 transfer.is_success_reported = true;
+                self.events.push("transferred");
                 if transfer.step.variant % 3 != 2 {
                     self.hang_up(cx, leg);
                 }
                 self.switch_route(cx);
             }
-            Event::Notified { status, .. } => self.fail_transfer(cx, &format!("NOTIFY reports {status}")),
+            Event::Notified { status, .. } => {
+                transfer.is_failure_reported = true;
+                self.fail_transfer(cx, &format!("NOTIFY reports {status}"));
+            }
             Event::Refused(..) => {}
         }
     }
@@ -206,7 +212,9 @@ impl Conversation {
         if route.features.has(Feature::Busy) && (route.offered.is_some() || transfer.is_passed_on) {
             self.note(Feature::Busy);
             self.note(transfer.step.action);
-            if !transfer.is_passed_on && self.verdict.disturbed_at < Some(transfer.began) {
+            if !transfer.is_passed_on
+                && (transfer.is_failure_reported || self.verdict.disturbed_at < Some(transfer.began))
+            {
                 self.events.push("transfer-failed");
             }
         } else if !self.may_refuse_transfer(cx, &transfer, route) {
@@ -298,7 +306,6 @@ impl Conversation {
         let Some(mut route) = transfer.route.take() else { return };
         if transfer.transferor.is_some() {
             self.is_transferred = true;
-            self.events.extend(transfer.is_success_reported.then_some("transferred"));
         } else {
             route.follows_flow = true;
             self.is_redirected_by_order = true;

@@ -19,7 +19,7 @@ pub(crate) enum CopyKind {
 }
 
 /// What one file, SIPREC dialog or stream has.
-pub(crate) struct Copy {
+pub(crate) struct Recording {
     pub kind: CopyKind,
     /// The number of frames of each tone, for each track.
     pub tracks: [BTreeMap<Tone, u32>; 2],
@@ -83,12 +83,12 @@ impl Copies {
     pub fn judge(
         &self,
         conversation: u8,
-        copies: &[Copy],
+        copies: &[Recording],
         context: &str,
         explain: impl Fn(CopyKind) -> Result<Exception, String>,
         verdict: &mut Verdict,
     ) {
-        for Copy { kind, tracks, keys } in copies {
+        for Recording { kind, tracks, keys } in copies {
             if keys.contains(&SECRET_KEY) {
                 verdict.fail(PAUSED, format!("{kind:?} has the digit of a pause{context}"));
             }

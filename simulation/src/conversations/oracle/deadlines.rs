@@ -48,6 +48,11 @@ impl Deadlines {
         self.is_recovering = true;
     }
 
+    /// Whether anything would be overdue without the extension.
+    pub fn needs_extension(&self, now: Instant) -> bool {
+        self.is_recovering && self.open.iter().any(|(open, since)| now.since(*since) > open.within)
+    }
+
     pub const fn is_recovering(&self) -> bool {
         self.is_recovering
     }

@@ -21,10 +21,20 @@ pub(crate) struct CarrierLeg {
     pub rate: Rate,
     /// Whether it has carried audio. Otherwise its answer may have crossed the end of the call.
     pub is_certain: bool,
-    /// The bounds of its duration. There are none if a fault met its answer or its end.
-    pub duration: Option<(Duration, Duration)>,
+    /// The bounds of its duration.
+    pub duration: (Duration, Duration),
+    /// Whether no fault met its answer or its end.
+    pub is_exact: bool,
     /// Whether the changed tariff applies; `None` if it changed while the leg was set up.
     pub is_repriced: Option<bool>,
+}
+
+/// The legs whose duration is checked.
+#[derive(Clone, Copy)]
+enum Durations {
+    All,
+    Undisturbed,
+    None,
 }
 
 impl Rate {
@@ -42,16 +52,27 @@ impl Rate {
 }
 
 impl CarrierLeg {
+    fn describe(&self) -> String {
+        let (min, max) = self.duration;
+        let per_second = Rate::per_second(self.is_repriced == Some(true));
+        format!("{} + {per_second} a second for {min:?} to {max:?}", self.rate.setup())
+    }
+
     /// Whether a record with this amount and duration can be for this leg.
-    fn explains(&self, (amount, duration): (u64, Duration), checks_duration: bool) -> bool {
+    fn explains(&self, (amount, duration): (u64, Duration), durations: Durations) -> bool {
         let seconds = (duration.as_millis() as u64).div_ceil(1_000).max(1);
         let tariffs = self.is_repriced.map_or([false, true], |is_repriced| [is_repriced; 2]);
-        let is_in_bounds =
-            self.duration.is_none_or(|(min, max)| min <= duration + TOLERANCE && duration <= max + TOLERANCE);
+        let (min, max) = self.duration;
+        let is_in_bounds = min <= duration + TOLERANCE && duration <= max + TOLERANCE;
+        let is_checked = match durations {
+            Durations::All => true,
+            Durations::Undisturbed => self.is_exact,
+            Durations::None => false,
+        };
         tariffs
             .iter()
             .any(|is_repriced| amount == self.rate.setup() + seconds * Rate::per_second(*is_repriced))
-            && (is_in_bounds || !checks_duration)
+            && (is_in_bounds || !is_checked)
     }
 }
 
@@ -64,11 +85,16 @@ pub(crate) fn judge_prices(legs: &[CarrierLeg], records: &[&Value], context: &st
         )
     };
     let charges: Vec<(u64, Duration)> = records.iter().map(read).filter(|(amount, _)| *amount > 0).collect();
-    if pair_up(legs, &charges, true) {
+    if pair_up(legs, &charges, Durations::All) {
         return;
     }
     let run = verdict.now.since(machine::Instant::ZERO);
-    let problem = if pair_up(legs, &charges, false) || charges.iter().any(|(_, duration)| *duration > run) {
+    let is_too_long = charges.iter().any(|(_, duration)| *duration > run);
+    if !is_too_long && pair_up(legs, &charges, Durations::Undisturbed) {
+        verdict.exceptions.insert(Exception::DelayedByFault);
+        return;
+    }
+    let problem = if is_too_long || pair_up(legs, &charges, Durations::None) {
         "a wrong duration is billed".to_owned()
     } else {
         [Rate::Incoming, Rate::Outgoing, Rate::Ported]
@@ -78,10 +104,11 @@ pub(crate) fn judge_prices(legs: &[CarrierLeg], records: &[&Value], context: &st
     };
     let is_lost =
         records.iter().any(|record| record["reason"].to_string().contains("lost with most of its nodes"));
+    let expected: Vec<String> = legs.iter().map(CarrierLeg::describe).collect();
     verdict.fail_unless(
         is_lost.then_some(Exception::ShardLost),
         PRICED,
-        format!("{problem}{context}: {charges:?} for {legs:?}"),
+        format!("{problem}{context}: charged {charges:?}, expected {}", expected.join(" and ")),
     );
 }
 
@@ -95,13 +122,13 @@ fn wrong_count(legs: &[CarrierLeg], charges: &[(u64, Duration)], rate: Rate) -> 
 }
 
 /// Whether each charge has a leg of its own, and each certain leg a charge.
-fn pair_up(legs: &[CarrierLeg], charges: &[(u64, Duration)], checks_duration: bool) -> bool {
+fn pair_up(legs: &[CarrierLeg], charges: &[(u64, Duration)], durations: Durations) -> bool {
     let Some((leg, others)) = legs.split_first() else { return charges.is_empty() };
     let takes = |index: usize| {
-        leg.explains(charges[index], checks_duration)
-            && pair_up(others, &[&charges[..index], &charges[index + 1..]].concat(), checks_duration)
+        leg.explains(charges[index], durations)
+            && pair_up(others, &[&charges[..index], &charges[index + 1..]].concat(), durations)
     };
-    (0..charges.len()).any(takes) || !leg.is_certain && pair_up(others, charges, checks_duration)
+    (0..charges.len()).any(takes) || !leg.is_certain && pair_up(others, charges, durations)
 }
 
 /// A decimal amount of the API; 0 for null.
@@ -126,7 +153,8 @@ mod tests {
         let leg = CarrierLeg {
             rate: Rate::Outgoing,
             is_certain: true,
-            duration: Some((time, time)),
+            duration: (time, time),
+            is_exact: true,
             is_repriced: Some(false),
         };
         let records: Vec<Value> =

@@ -221,7 +221,7 @@ impl Feature {
         let is_single = matches!(self.scope(), Scope::Trunk | Scope::Call);
         let excludes = |one: Feature, other: Feature| match one {
             // The parties of direct media must reach and understand each other.
-            Feature::Direct => other.needs_relay(),
+            Feature::Direct => other.needs_relay() || other == Feature::Kernel,
             Feature::HangUp => matches!(other, Feature::ApiHangUp | Feature::Long),
             Feature::ApiHangUp => other == Feature::Long,
             _ => false,
