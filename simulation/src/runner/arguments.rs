@@ -88,10 +88,7 @@ impl Arguments {
             let value = words.next()?;
             match word.as_str() {
                 "--seed" => read.seed = Some(value.parse().ok()?),
-                "--seeds" => {
-                    let (from, to) = value.split_once("..")?;
-                    read.seeds = Some(from.parse().ok()?..to.parse().ok()?);
-                }
+                "--seeds" => read.seeds = Some(read_seeds(value)?),
                 "--minutes" => read.minutes = Some(value.parse().ok().filter(|minutes| *minutes > 0.0)?),
                 "--jobs" => read.jobs = value.parse().ok().filter(|jobs| *jobs > 0)?,
                 "--log" => read.log = Some(value.clone()),
@@ -108,6 +105,11 @@ impl Arguments {
             }
         }
         Some(read)
+    }
+
+    /// Whether a run needs the lines of its trace, for a ladder or a file.
+    pub const fn needs_trace(&self) -> bool {
+        !self.digest || self.trace.is_some() || self.svg.is_some()
     }
 
     /// The field that an option without a value sets.
@@ -140,6 +142,16 @@ fn read_cut(cut: &mut Cut, option: &str, value: &str) -> Option<()> {
         _ => return None,
     }
     Some(())
+}
+
+fn read_seeds(text: &str) -> Option<Range<u64>> {
+    let (from, to) = text.split_once("..")?;
+    let seeds: Range<u64> = from.parse().ok()?..to.parse().ok()?;
+    if seeds.is_empty() {
+        eprintln!("--seeds {text} is empty: A..B excludes B, so B must be greater than A");
+        return None;
+    }
+    Some(seeds)
 }
 
 fn read_indexes(text: &str) -> Option<BTreeSet<usize>> {
@@ -209,6 +221,8 @@ mod tests {
             "--seed",
             "--seed x",
             "--seeds 4",
+            "--seeds 5..5",
+            "--seeds 6..5",
             "--jobs 0",
             "--minutes -1",
             "--faults a",
@@ -217,6 +231,15 @@ mod tests {
             "--manner x",
         ] {
             assert!(parse(line).is_none(), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_file_gets_the_trace_despite_digest() {
+        for (line, is_needed) in
+            [("", true), ("--digest", false), ("--digest --trace x", true), ("--digest --svg x", true)]
+        {
+            assert_eq!(parse(line).expect("valid options").needs_trace(), is_needed, "{line}");
         }
     }
 }

@@ -4,8 +4,9 @@
 use std::fmt::Write as _;
 
 use super::arguments::cut_words;
-use super::ladder::Ladder;
+use super::ladder::{Ladder, failed_call};
 use super::report;
+use crate::conversations::conversation_of;
 use crate::{Cut, Plan, Run};
 
 /// Formats a failure for reading.
@@ -19,6 +20,9 @@ pub fn of(seed: u64, plan: &Plan, run: &Run, cut: &Cut) -> String {
     }
     let _ = writeln!(text, "{}", report::of_plan(plan));
     let _ = writeln!(text, "{}", Ladder::of_failure(run).text());
+    if failed_call(run).and_then(conversation_of).is_some() {
+        text.push_str("add `--log simulation=debug` for the conversation's orders, audio and records\n");
+    }
     let _ = writeln!(text, "replay: banyan-sim replay --seed {seed}{}", cut_words(cut));
     text
 }
@@ -66,5 +70,14 @@ mod tests {
                 "replay: banyan-sim replay --seed 42 --faults none --calls 4",
             ]
         );
+    }
+
+    #[test]
+    fn a_failed_conversation_points_to_the_log() {
+        let found = "call #9990002: it rings".to_owned();
+        let violations = vec![Violation { at: Instant::ZERO, step: 1, clause: "I-9 nothing early", found }];
+        let run =
+            Run { known: Vec::new(), trace: String::new(), hash: 1, violations, figures: Default::default() };
+        assert!(of(1, &Plan::default(), &run, &Cut::default()).contains("--log simulation=debug"));
     }
 }

@@ -91,11 +91,7 @@ type Flying = BTreeMap<(String, String, String), VecDeque<usize>>;
 impl Ladder {
     /// The ladder of the call that the first violation names; else the world's own events.
     pub fn of_failure(run: &Run) -> Ladder {
-        let first = run.violations.first().map(|violation| violation.found.as_str()).unwrap_or_default();
-        let call = first.split_once('#').map(|(_, rest)| {
-            let digits = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());
-            format!("#{}", &rest[..digits])
-        });
+        let call = failed_call(run).map(|number| format!("#{number}"));
         Ladder::of_call(&run.trace, call.as_deref())
     }
 
@@ -126,6 +122,10 @@ impl Ladder {
 
     fn event(&mut self, line: &str) {
         let Some((at, text)) = line.trim_start().split_once(' ') else { return };
+        // CDR export notes each batch, which would hide the call's messages.
+        if text.starts_with("sink:") {
+            return;
+        }
         if let Ok(at) = at.parse() {
             self.rungs.push(Rung { at, what: What::Event(text.trim().to_owned()) });
         }
@@ -193,6 +193,12 @@ impl Message {
     }
 }
 
+/// The number of the call that the first violation names.
+pub(super) fn failed_call(run: &Run) -> Option<u32> {
+    let (_, rest) = run.violations.first()?.found.split_once('#')?;
+    rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+}
+
 /// The display name of a peer, home or node.
 pub fn name(at: SocketAddr) -> String {
     let IpAddr::V4(ip) = at.ip() else { return at.to_string() };
@@ -249,5 +255,10 @@ mod tests {
     #[test]
     fn a_ladder_of_no_call_has_the_world_s_events_only() {
         assert_eq!(Ladder::of_call(TRACE, None).rungs.len(), 1);
+    }
+
+    #[test]
+    fn a_ladder_omits_the_notes_of_sinks() {
+        assert!(Ladder::of_call("  7000000 sink: 2 records of node 1: Stored", None).rungs.is_empty());
     }
 }

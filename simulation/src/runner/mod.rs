@@ -16,6 +16,7 @@ use std::process::ExitCode;
 
 use anstream::{print, println};
 
+use crate::conversations::Feature;
 use crate::fault::Kind;
 use crate::stored::Stored;
 use crate::{Plan, Run, interpose};
@@ -41,6 +42,7 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
        banyan-sim shrink --seed N [--keep TEXT] [--save FILE]
                                        fewer faults, calls and features with the same failure, or with one whose report has TEXT
        banyan-sim faults               the catalogue
+       banyan-sim features             the features of conversations, each with its place in a plan
        banyan-sim manners              what peers may do beside: --manner NAME has it alone in any world, --manner rude has
                                        what a rude world draws
        banyan-sim plants               the bugs that a build with assertions can plant: --plant NAME, with any seed
@@ -48,7 +50,14 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
                                        searches each of them in its stored plans, else (or with --anew) in drawn worlds;
                                        exits with 3 if none was missed but the time ran out
        banyan-sim speed [--rate N] [--seconds N]
-                                       simulated seconds per second of CPU, without faults";
+                                       simulated seconds per second of CPU, without faults
+
+--digest     faster: keeps only the digest of the trace, unless a file needs its lines, and prints no ladder
+--parts 0,2  keeps only these features, steps, conversations and outages, as shrink prints them; or none
+
+A run's first line has the digest of its trace; the calls placed, answered (without conversations) and that survived the
+faults; its CDRs; its steps (messages and events); the simulated time that it lasted and in which it healed; and the calls
+judged without an exception. See docs/internals/plans.md.";
 
 /// Runs the command line.
 pub fn main(words: &[String]) -> ExitCode {
@@ -75,6 +84,12 @@ pub fn main(words: &[String]) -> ExitCode {
             for kind in Kind::all() {
                 let (name, words) = kind.words();
                 println!("{name:16} {words}");
+            }
+            ExitCode::SUCCESS
+        }
+        ("features", None, None) => {
+            for feature in Feature::all() {
+                println!("{:16} {}", feature.name(), feature.place());
             }
             ExitCode::SUCCESS
         }
@@ -118,7 +133,7 @@ fn run(seed: u64, arguments: &Arguments) -> ExitCode {
     museum::watch_over();
     let plan = Plan::of(seed, &arguments.cut);
     interpose(plan.seed);
-    let run = Run::of(&plan, !arguments.digest);
+    let run = Run::of(&plan, arguments.needs_trace());
     print!("{}", report::of_run(seed, &run));
     let traced = arguments.trace.as_ref().map(|file| (file, run.trace.clone()));
     let drawn = arguments.svg.as_ref().map(|file| (file, picture(seed, arguments, &run)));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use crate::conversations::{Feature, Played};
+use crate::conversations::{Feature, Features, Played};
 
 /// Each pair that has met, and whether it has under a fault. The smaller feature stands first.
 #[derive(Default)]
@@ -34,6 +34,19 @@ impl Pairs {
         )
     }
 
+    /// The pairs that could meet and have not, with a line for each first feature.
+    pub(super) fn unmet(&self) -> String {
+        let mut text = String::new();
+        for first in Feature::all() {
+            let possible = Feature::all().filter(|second| first < *second && first.combines_with(*second));
+            let unmet = Features(possible.filter(|second| !self.0.contains_key(&(first, *second))).collect());
+            if !unmet.0.is_empty() {
+                let _ = writeln!(text, "{} never met: {unmet}", first.name());
+            }
+        }
+        text
+    }
+
     /// A triangle with a row for each feature. A feature's column begins under its name.
     pub(super) fn picture(&self) -> String {
         let mut text =
@@ -56,7 +69,6 @@ impl Pairs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conversations::Features;
 
     #[test]
     fn a_pair_counts_only_within_one_call() {
@@ -67,6 +79,7 @@ mod tests {
             pairs.add(&Played { number: 0, features: Features(features.into()), is_disturbed });
         }
         assert!(pairs.picture().contains("\nkernel\n#stir\n.+sinks\n"), "{}", pairs.picture());
+        assert!(pairs.unmet().starts_with("kernel never met: sinks fixed-home "));
         assert!(pairs.summary().starts_with("pairs of features: 2 of "));
         assert!(pairs.summary().contains(", 1 under a fault"));
     }

@@ -149,6 +149,7 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
     }
     if !stops {
         println!("{}\n\n{}", seen.table(), seen.pairs.picture());
+        println!("{}", seen.pairs.unmet());
         println!("bad: {:?}", seen.bad);
     }
     match seen.bad.first() {

@@ -16,10 +16,18 @@ pub(crate) trait Line: Sized {
     const EXAMPLE: &str;
     fn write(&self) -> String;
     fn read(text: &str) -> Option<Self>;
+
+    /// Why a string can't be read, where the example would not show it.
+    fn explain(_text: &str) -> Option<String> {
+        None
+    }
 }
 
 fn parse<T: Line, E: Error>(text: &str) -> Result<T, E> {
-    T::read(text).ok_or_else(|| E::custom(format!("`{text}` is not like `{}`", T::EXAMPLE)))
+    T::read(text).ok_or_else(|| {
+        let cause = T::explain(text).unwrap_or_else(|| format!("`{text}` is not like `{}`", T::EXAMPLE));
+        E::custom(cause)
+    })
 }
 
 /// For `#[serde(with)]`: one [`Line`].

@@ -37,6 +37,9 @@ pub enum StoredError {
     /// Its text.
     #[error(transparent)]
     Read(#[from] toml::de::Error),
+    /// A tenant or a conversation that can't be played.
+    #[error("{0}")]
+    Invalid(String),
     /// A value that TOML can't hold.
     #[error(transparent)]
     Write(#[from] toml::ser::Error),
@@ -49,11 +52,13 @@ impl Stored {
     /// Reads a file that ends in `.toml`, or else the plan of this name in `simulation/plans`.
     ///
     /// # Errors
-    /// When there is no such file, or it is no plan.
+    /// When there is no such file, or it is not a valid plan.
     pub fn open(name: &str) -> Result<Stored, StoredError> {
         let path =
             if name.ends_with(SUFFIX) { name.into() } else { folder().join(format!("{name}{SUFFIX}")) };
-        Ok(toml::from_str(&fs::read_to_string(path)?)?)
+        let stored: Stored = toml::from_str(&fs::read_to_string(path)?)?;
+        stored.plan.validate_conversations().map_err(StoredError::Invalid)?;
+        Ok(stored)
     }
 
     /// The plans of `simulation/plans`, sorted by their names.

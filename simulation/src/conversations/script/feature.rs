@@ -206,6 +206,19 @@ impl Feature {
         TABLE[self as usize].1
     }
 
+    /// The part of a plan that it belongs to.
+    pub const fn place(self) -> &'static str {
+        match self.scope() {
+            Scope::World => "world",
+            Scope::Party => "trunk or gateway",
+            Scope::Trunk => "trunk",
+            Scope::Gateway => "gateway",
+            Scope::Call => "call",
+            Scope::Route => "route",
+            Scope::Action => "step",
+        }
+    }
+
     /// The feature of a name.
     pub fn named(name: &str) -> Option<Feature> {
         Feature::all().find(|feature| feature.name() == name)
@@ -234,11 +247,11 @@ impl Feature {
         matches!(self, Srtp | Ipv6 | SecondInterface | Nat | Pcmu | G722 | Opus | Info | Inband)
     }
 
-    const fn scope(self) -> Scope {
+    pub(super) const fn scope(self) -> Scope {
         TABLE[self as usize].2
     }
 
-    fn is_alternative_to(self, other: Feature) -> bool {
+    pub(super) fn is_alternative_to(self, other: Feature) -> bool {
         ALTERNATIVES.iter().any(|group| group.contains(&self) && group.contains(&other))
     }
 }
@@ -283,6 +296,14 @@ impl Line for Features {
 
     fn write(&self) -> String {
         self.to_string()
+    }
+
+    fn explain(text: &str) -> Option<String> {
+        let unknown = text.split_whitespace().find(|name| Feature::named(name).is_none())?;
+        let valid = Features(Feature::all().filter(|feature| feature.scope() != Scope::World).collect());
+        Some(format!(
+            "unknown feature `{unknown}`; valid: {valid} (`banyan-sim features` lists their places)"
+        ))
     }
 
     fn read(text: &str) -> Option<Features> {

@@ -3,6 +3,7 @@
 mod draw;
 mod feature;
 mod shrink;
+mod validate;
 
 use std::fmt;
 use std::net::IpAddr;
@@ -139,6 +140,13 @@ impl Line for Step {
     fn write(&self) -> String {
         let line = format!("{}: {} {} {}", self.after.write(), self.action.name(), self.variant, self.route);
         line.trim_end().to_owned()
+    }
+
+    fn explain(text: &str) -> Option<String> {
+        let mut words = text.split_once(": ")?.1.splitn(3, ' ');
+        let action = words.next()?;
+        let route = words.nth(1).unwrap_or_default();
+        Features::explain(action).or_else(|| Features::explain(route))
     }
 
     fn read(text: &str) -> Option<Step> {

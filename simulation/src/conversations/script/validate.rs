@@ -1,0 +1,211 @@
+//! Refuses hand-written conversations that the parties can't play or the oracle can't judge.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use super::feature::{Feature, Features, Scope};
+use super::{Script, Step, TenantScript};
+use crate::conversations::resources::RING;
+use crate::plan::{self, Plan};
+use crate::stored::Line;
+
+impl Plan {
+    /// Checks the tenants and their conversations. The error names the first mistake and what is allowed.
+    pub(crate) fn validate_conversations(&self) -> Result<(), String> {
+        let mut ids = BTreeSet::new();
+        for (index, tenant) in self.tenants.iter().enumerate() {
+            check_tenant(self, tenant).map_err(|cause| format!("tenant {index}: {cause}"))?;
+            for script in &tenant.conversations {
+                let location = format!("tenant {index}, conversation {}", script.id);
+                if !ids.insert(script.id) {
+                    return Err(format!(
+                        "{location}: the id is used twice; each needs its own, from 0 to {ID_MAX}"
+                    ));
+                }
+                check_script(self, script).map_err(|cause| format!("{location}: {cause}"))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn check_tenant(plan: &Plan, tenant: &TenantScript) -> Result<(), String> {
+    for (key, features, scope) in [
+        ("trunk", &tenant.trunk, Scope::Trunk),
+        ("carrier", &tenant.carrier, Scope::Gateway),
+        ("second_carrier", &tenant.second_carrier, Scope::Gateway),
+    ] {
+        check_features(features, &[Scope::Party, scope]).map_err(|cause| format!("`{key}`: {cause}"))?;
+        for &feature in &features.0 {
+            let name = feature.name();
+            if let Some(setting) = missing_setting(plan, feature) {
+                return Err(format!("`{key}`: `{name}` needs `{setting} = true` in [plan.deployment]"));
+            }
+            if tenant.trunk.has(Feature::Direct) && feature.needs_relay() {
+                return Err(format!(
+                    "`{key}`: `{name}` and the trunk's `direct` exclude each other; keep one"
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The key of the deployment that a feature needs and the plan lacks.
+fn missing_setting(plan: &Plan, feature: Feature) -> Option<&'static str> {
+    let deployment = plan.deployment;
+    match feature {
+        Feature::Tcp if !deployment.tcp && plan.variety.tcp == 0 => Some("tcp"),
+        Feature::Tls | Feature::Srtp if !deployment.tls => Some("tls"),
+        Feature::Ipv6 if !deployment.ipv6 => Some("ipv6"),
+        Feature::SecondInterface if !deployment.second_interface => Some("second_interface"),
+        Feature::Nat if !deployment.nat => Some("nat"),
+        _ => None,
+    }
+}
+
+fn check_script(plan: &Plan, script: &Script) -> Result<(), String> {
+    if script.id > ID_MAX {
+        return Err(format!("the id is out of range; allowed: 0 to {ID_MAX}"));
+    }
+    // A flow gives up on a target after this time, and the oracle a second later.
+    if script.rings >= RING {
+        return Err(format!("`rings` is {}; allowed: less than {}", script.rings.write(), RING.write()));
+    }
+    check_servers(plan, script)?;
+    check_features(&script.features, &[Scope::Call, Scope::Route])
+        .map_err(|cause| format!("`features`: {cause}"))?;
+    if script.is_outgoing() {
+        check_features(&script.features, &[Scope::Call])
+            .map_err(|cause| format!("`features`: a call from the PBX has no route: {cause}"))?;
+    }
+    let transfers = script.steps.iter().filter(|step| step.action.is_transfer()).count();
+    if transfers > TRANSFERS_MAX {
+        return Err(format!("it has {transfers} transfers; allowed: at most {TRANSFERS_MAX}"));
+    }
+    for step in &script.steps {
+        check_step(step).map_err(|cause| format!("step `{}`: {cause}", step.write()))?;
+    }
+    Ok(())
+}
+
+fn check_servers(plan: &Plan, script: &Script) -> Result<(), String> {
+    let addresses: Vec<IpAddr> =
+        (0..plan.homes).map(plan::home).chain((1..=plan.nodes).map(plan::node)).collect();
+    for server in &script.servers {
+        if !addresses.contains(server) {
+            return Err(format!(
+                "`servers`: no node has {server}; allowed with `homes = {}` and `nodes = {}`: {addresses:?}",
+                plan.homes, plan.nodes
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn check_step(step: &Step) -> Result<(), String> {
+    check_place(step.action, &[Scope::Action])?;
+    if step.variant > VARIANT_MAX {
+        return Err(format!("the variant is out of range; allowed: 0 to {VARIANT_MAX}"));
+    }
+    if !step.action.is_transfer() && !step.route.0.is_empty() {
+        let transfers = Features(Feature::all().filter(|action| action.is_transfer()).collect());
+        return Err(format!("only a transfer has features after its variant: {transfers}"));
+    }
+    check_features(&step.route, &[Scope::Route])
+}
+
+fn check_features(features: &Features, scopes: &[Scope]) -> Result<(), String> {
+    for &feature in &features.0 {
+        check_place(feature, scopes)?;
+        if let Some(other) = features.0.range(..feature).find(|other| feature.is_alternative_to(**other)) {
+            return Err(format!("`{}` and `{}` exclude each other; keep one", other.name(), feature.name()));
+        }
+    }
+    Ok(())
+}
+
+fn check_place(feature: Feature, scopes: &[Scope]) -> Result<(), String> {
+    if scopes.contains(&feature.scope()) {
+        return Ok(());
+    }
+    let allowed = Features(Feature::all().filter(|other| scopes.contains(&other.scope())).collect());
+    Err(format!("`{}` belongs to a {}; allowed here: {allowed}", feature.name(), feature.place()))
+}
+
+/// There are tones for eight conversations.
+const ID_MAX: u8 = 7;
+/// A telephone number has one digit for its route, and the call itself has route 0.
+const TRANSFERS_MAX: usize = 9;
+/// A hold adds 2 to its variant.
+const VARIANT_MAX: u8 = u8::MAX - 2;
+
+#[cfg(test)]
+mod tests {
+    use crate::conversations::retain_parts;
+    use crate::{Cut, Plan};
+
+    const PLAN: &str = "homes = 2\n[[tenants]]\ntrunk = ''\ncarrier = ''\nsecond_carrier = ''\n\
+        [[tenants.conversations]]\nid = 0\nat = '4000 ms'\nrings = '500 ms'\nfeatures = ''\n\
+        servers = ['10.0.9.1', '10.0.0.3']\nsteps = []";
+
+    /// Reads `PLAN` with one line replaced.
+    fn edited(new: &str) -> Result<Plan, toml::de::Error> {
+        let (key, _) = new.split_once('=').expect("a key and a value");
+        let lines: Vec<&str> =
+            PLAN.lines().map(|line| if line.starts_with(key) { new } else { line }).collect();
+        toml::from_str(&lines.join("\n"))
+    }
+
+    #[test]
+    fn drawn_and_shrunk_plans_are_valid() {
+        for seed in 0..300 {
+            let mut plan = Plan::of(seed, &Cut::default());
+            assert_eq!(plan.validate_conversations(), Ok(()), "seed {seed}");
+            retain_parts(&mut plan, |index| index % 3 != 1);
+            assert_eq!(plan.validate_conversations(), Ok(()), "seed {seed}, shrunk");
+        }
+    }
+
+    #[test]
+    fn a_mistake_is_refused_with_its_cause() {
+        let many = format!("steps = {:?}", ["1 ms: blind 1"; 10]);
+        for (line, cause) in [
+            ("trunk = 'queue'", "tenant 0: `trunk`: `queue` belongs to a route"),
+            ("carrier = 'file'", "`file` belongs to a trunk"),
+            ("trunk = 'info inband'", "`info` and `inband` exclude each other"),
+            ("trunk = 'direct opus'", "`direct` exclude each other"),
+            ("trunk = 'srtp'", "needs `tls = true`"),
+            ("features = 'hold'", "conversation 0: `features`: `hold` belongs to a step"),
+            ("features = 'outgoing placed'", "exclude each other"),
+            ("features = 'outgoing menu'", "has no route"),
+            ("id = 8", "allowed: 0 to 7"),
+            ("homes = 0", "no node has 10.0.9.1"),
+            ("rings = '70000 ms'", "less than 3000 ms"),
+            ("steps = ['1 ms: queue 1']", "`queue` belongs to a route"),
+            ("steps = ['1 ms: hold 254']", "allowed: 0 to 253"),
+            ("steps = ['1 ms: hold 1 queue']", "only a transfer"),
+            (many.as_str(), "10 transfers"),
+        ] {
+            let error = edited(line).expect("a plan").validate_conversations().expect_err(line);
+            assert!(error.contains(cause), "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn ids_are_unique_across_tenants() {
+        let mut plan = edited("id = 7").expect("a plan");
+        assert_eq!(plan.validate_conversations(), Ok(()));
+        plan.tenants.extend_from_within(..);
+        let error = plan.validate_conversations().expect_err("a duplicate id");
+        assert!(error.starts_with("tenant 1, conversation 7: the id is used twice"), "{error}");
+    }
+
+    #[test]
+    fn an_unknown_feature_is_refused_with_the_valid_names() {
+        for line in ["features = 'menu qeue'", "steps = ['1 ms: qeue 1']", "steps = ['1 ms: blind 1 qeue']"] {
+            let error = edited(line).expect_err(line).to_string();
+            assert!(error.contains("unknown feature `qeue`") && error.contains(" queue "), "{error}");
+        }
+    }
+}
