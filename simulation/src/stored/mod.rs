@@ -4,6 +4,7 @@
 //! have a default that changes nothing.
 
 mod fields;
+mod legacy;
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -56,7 +57,7 @@ impl Stored {
     pub fn open(name: &str) -> Result<Stored, StoredError> {
         let path =
             if name.ends_with(SUFFIX) { name.into() } else { folder().join(format!("{name}{SUFFIX}")) };
-        let stored: Stored = toml::from_str(&fs::read_to_string(path)?)?;
+        let stored = legacy::read(&fs::read_to_string(path)?)?;
         stored.plan.validate_conversations().map_err(StoredError::Invalid)?;
         Ok(stored)
     }
