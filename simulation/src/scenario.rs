@@ -67,6 +67,8 @@ pub struct Figures {
     pub branches: Vec<(String, u64)>,
     /// The conversations, which count as placed calls too.
     pub conversations: Vec<Played>,
+    /// How far those were judged.
+    pub judged_conversations: JudgedCalls,
     /// The number of steps: messages and other events.
     pub steps: u64,
     /// The duration of the run, in simulated milliseconds.
@@ -257,6 +259,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
         oracle.end(&View { at, nodes: &nodes, moved: &nodes, up: &up, waiting: &waiting, links });
     figures.placed = stories.calls.len() + figures.conversations.len();
     let conversations = figures.conversations.iter().map(|played| played.number);
+    figures.judged_conversations = JudgedCalls::count(&effects, conversations.clone());
     figures.judged = JudgedCalls::count(&effects, stories.calls.keys().copied().chain(conversations));
     let answered = |story: &&crate::peers::Story| story.callees.iter().any(|end| end.answered.is_some());
     figures.answered = stories.calls.values().filter(answered).count();

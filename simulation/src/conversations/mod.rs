@@ -56,6 +56,8 @@ pub struct Played {
     pub features: Features,
     /// Whether a fault met it.
     pub is_disturbed: bool,
+    /// The number of its steps that no party was able to take.
+    pub steps_not_taken: usize,
 }
 
 /// The world at one moment.
@@ -180,7 +182,12 @@ impl Conversations {
             if features.has(Feature::Direct) {
                 features.0.remove(&Feature::Kernel);
             }
-            played.push(Played { number, features, is_disturbed: verdict.disturbed_at.is_some() });
+            played.push(Played {
+                number,
+                features,
+                is_disturbed: verdict.disturbed_at.is_some(),
+                steps_not_taken: conversation.steps_not_taken(),
+            });
         }
         played
     }

@@ -1,7 +1,7 @@
 //! I-20, I-38: no node reveals to one side of a call the other side's addresses or network-internal headers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use super::{Invariant, Sent};
@@ -17,12 +17,14 @@ pub struct Hidden {
     callers: BTreeMap<u32, String>,
     /// The SIP addresses of the parties of conversations.
     parties: BTreeSet<SocketAddr>,
+    /// The party that has chosen each Call-ID.
+    call_ids: BTreeMap<String, IpAddr>,
 }
 
 impl Hidden {
     /// Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>) -> Hidden {
-        Hidden { effects, callers: BTreeMap::new(), parties: BTreeSet::new() }
+        Hidden { effects, callers: BTreeMap::new(), parties: BTreeSet::new(), call_ids: BTreeMap::new() }
     }
 }
 
@@ -50,6 +52,9 @@ impl Invariant for Hidden {
             if sent.is_of_conversation() {
                 self.parties
                     .extend([5060, crate::deployment::TLS_PORT].map(|port| SocketAddr::new(from, port)));
+                if message.start == Start::Request("INVITE") && message.to_tag.is_empty() {
+                    self.call_ids.insert(message.call_id.to_owned(), from);
+                }
             }
             if is_caller(from) && message.start == Start::Request("INVITE") {
                 self.callers.entry(number).or_insert_with(|| message.call_id.to_owned());
@@ -60,6 +65,9 @@ impl Invariant for Hidden {
             return None;
         }
         if sent.is_of_conversation() {
+            if self.call_ids.get(message.call_id).is_some_and(|caller| *caller != to) {
+                return Some(format!("call #{number}: {to} has the caller's Call-ID"));
+            }
             let mut others = self.parties.iter().filter(|party| party.ip() != to);
             let found = others.find_map(|party| shows(sent.bytes, &party.to_string()))?;
             return Some(format!("call #{number}: {to} {found}"));

@@ -76,7 +76,12 @@ mod tests {
         for (features, is_disturbed) in
             [([Feature::Kernel, Feature::Stir], true), ([Feature::Stir, Feature::Sinks], false)]
         {
-            pairs.add(&Played { number: 0, features: Features(features.into()), is_disturbed });
+            pairs.add(&Played {
+                number: 0,
+                features: Features(features.into()),
+                is_disturbed,
+                steps_not_taken: 0,
+            });
         }
         assert!(pairs.picture().contains("\nkernel\n#stir\n.+sinks\n"), "{}", pairs.picture());
         assert!(pairs.unmet().starts_with("kernel never met: sinks fixed-home "));

@@ -14,7 +14,7 @@ pub fn of_run(seed: u64, run: &Run) -> String {
     // Writing into a String can't fail.
     let _ = writeln!(
         text,
-        "seed {seed} trace {:016x} placed {} answered {} survived {} cdrs {} steps {} lasted_ms {} healed_ms {} judged_in_full {}",
+        "seed {seed} trace {:016x} placed {} answered {} survived {} cdrs {} steps {} lasted_ms {} healed_ms {} conversations_in_full {} judged_in_full {}",
         run.hash,
         figures.placed,
         figures.answered,
@@ -23,6 +23,7 @@ pub fn of_run(seed: u64, run: &Run) -> String {
         figures.steps,
         figures.lasted_ms,
         figures.healed_ms,
+        figures.judged_conversations.in_full,
         figures.judged.in_full
     );
     let effects: Vec<String> =
@@ -40,7 +41,11 @@ pub fn of_run(seed: u64, run: &Run) -> String {
     let _ = writeln!(text, "{EXCEPTIONS}{}", exceptions.join(" "));
     for played in &figures.conversations {
         let condition = if played.is_disturbed { DISTURBED } else { "calm" };
-        let _ = writeln!(text, "{CONVERSATION}{} {condition} {}", played.number, played.features);
+        let _ = writeln!(
+            text,
+            "{CONVERSATION}{} {condition} steps_not_taken {} {}",
+            played.number, played.steps_not_taken, played.features
+        );
     }
     for (known, violation) in &run.known {
         let _ = writeln!(text, "{KNOWN}{} {violation}", known.name);
@@ -83,6 +88,7 @@ pub fn conversations(report: &str) -> impl Iterator<Item = Played> {
         Some(Played {
             number: words.next()?.parse().ok()?,
             is_disturbed: words.next()? == DISTURBED,
+            steps_not_taken: words.nth(1)?.parse().ok()?,
             features: Features(words.filter_map(Feature::named).collect()),
         })
     })

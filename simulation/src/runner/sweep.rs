@@ -38,6 +38,8 @@ struct Seen {
     known: BTreeMap<String, BTreeSet<u64>>,
     calls: u64,
     judged_in_full: u64,
+    conversations: u64,
+    conversations_in_full: u64,
     pairs: Pairs,
     exceptions: BTreeMap<String, u64>,
     simulated_ms: u64,
@@ -64,7 +66,9 @@ impl Seen {
         }
         for played in report::conversations(&ran.said) {
             self.pairs.add(&played);
+            self.conversations += 1;
         }
+        self.conversations_in_full += report::figure(&ran.said, "conversations_in_full");
         for name in report::known_failures(&ran.said) {
             self.known.entry(name.to_owned()).or_default().insert(ran.seed);
         }
@@ -142,7 +146,10 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
     }
     println!("seeds {}..{}: {}", seeds.start, seeds.end, seen.line());
     let share = 100.0 * seen.judged_in_full as f64 / seen.calls.max(1) as f64;
-    println!("judged in full: {} of {} calls ({share:.1} %)", seen.judged_in_full, seen.calls);
+    println!(
+        "judged in full: {} of {} calls ({share:.1} %), among them {} of {} conversations",
+        seen.judged_in_full, seen.calls, seen.conversations_in_full, seen.conversations
+    );
     println!("{}", seen.pairs.summary());
     for (name, seeds) in &seen.known {
         println!("known failure {name}: seeds {:?}", Vec::from_iter(seeds));

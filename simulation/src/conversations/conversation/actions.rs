@@ -33,6 +33,11 @@ impl Agenda {
 }
 
 impl Conversation {
+    /// The number of steps that no party was able to take before the end.
+    pub const fn steps_not_taken(&self) -> usize {
+        self.agenda.steps.len()
+    }
+
     pub(super) fn poll_agenda(&mut self, cx: &mut Context<'_>) {
         if let (Some((Endpoint::Bot(_), since)), Some(customer)) = (self.steady, self.customer())
             && cx.now >= since + SPACING * 8

@@ -111,7 +111,7 @@ impl Conversation {
                 let url = format!("wss://listener.example.com/{}", self.number(Party::Staff, 0));
                 self.order(cx, Order::Listen, "stream", &json!({ "action": "start", "url": url }));
             }
-            Feature::Pause if self.copies.is_empty() => return false,
+            Feature::Pause if self.copies.is_empty() || self.orders.may_be_paused() => return false,
             Feature::Pause => {
                 self.orders.pause = Pause::Unknown;
                 self.order(cx, Order::Pause, "recording", &json!({ "action": "pause" }));
@@ -262,8 +262,15 @@ impl Conversation {
         if let Order::Digit(key) = order {
             self.digits.withdraw(key);
         }
-        let is_allowed =
-            response.status == 409 && (cx.hosts.has(Feature::Direct) || detail.contains("has ended"));
+        match (order, response.status) {
+            (Order::Pause | Order::Resume, 503) => self.orders.pause = Pause::Draining(cx.now),
+            (Order::Pause, _) => self.orders.pause = Pause::Off,
+            _ => {}
+        }
+        let may_have_ended =
+            self.orders.has_ended_call || cx.operator.may_have_applied(&[Feature::SuspendHangUp], since);
+        let is_allowed = response.status == 409
+            && (cx.hosts.has(Feature::Direct) || may_have_ended && detail.contains("has ended"));
         if is_connected && !is_allowed && self.phase == Phase::Running {
             let found = format!("{found}{}", self.circumstances(cx));
             self.verdict.fail_unless(

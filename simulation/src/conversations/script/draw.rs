@@ -89,7 +89,14 @@ impl Generator<'_> {
             script.features.0.extend(route.0);
         }
         for action in enabled.draw(&mut self.rng, &[Scope::Action]).0 {
-            for _ in 0..if action == Feature::Digit { 4 } else { 1 } {
+            let is_repeatable = action.is_transfer()
+                || matches!(action, Feature::Hold | Feature::Reinvite | Feature::Recode | Feature::Pause);
+            let count = if action == Feature::Digit {
+                4
+            } else {
+                1 + u8::from(is_repeatable && self.rng.below(6) == 0)
+            };
+            for _ in 0..count {
                 let after = self.time_of_action(&mut script, action);
                 let route = self.route(action, enabled);
                 script.steps.push(Step { after, action, variant: self.rng.below(12) as u8, route });

@@ -30,6 +30,9 @@ impl Plan {
 }
 
 fn check_tenant(plan: &Plan, tenant: &TenantScript) -> Result<(), String> {
+    if tenant.conversations.is_empty() {
+        return Err("it has no conversation; add one, or remove the tenant".to_owned());
+    }
     for (key, features, scope) in [
         ("trunk", &tenant.trunk, Scope::Trunk),
         ("carrier", &tenant.carrier, Scope::Gateway),
