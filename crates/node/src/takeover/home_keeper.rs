@@ -198,15 +198,18 @@ impl HomeKeeper {
     async fn tend_homes(self: &Arc<Self>, own: &HomeConfig) -> Result<(), StartError> {
         let mut held = self.site.cluster.held();
         held.retain(|(held, _)| *lock(&self.moves.yielding) != Some(held.home));
+        let mut lost = Vec::new();
         for home in self.homes.all() {
             let is_held = held.iter().any(|(held, _)| held.home == home.id && held.epoch == home.epoch);
             if planted("lost-home-kept") {
                 continue;
             }
             if !is_held {
-                self.leave(home.id).await;
+                lost.push(self.leave(home.id));
             }
         }
+        // All at once: a lease that came while one home's calls stop would announce the others' addresses again.
+        join_all(lost).await;
         if self.has_departed() {
             // This node has announced its departure, so it acquires nothing, even if the cluster still assigns it a
             // home.
