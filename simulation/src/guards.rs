@@ -229,8 +229,12 @@ impl Guards {
         if now < order.until {
             guard.until = order.until;
             guard.put.values_mut().for_each(|it| it.is_claimed = false);
-        } else {
-            guard.until = guard.until.min(now);
+        } else if now < guard.until {
+            guard.until = now;
+            // What was announced earlier in this instant was still under the lease.
+            for observed in guard.put.values_mut() {
+                observed.announced = observed.announced.min(now - Duration::from_nanos(1));
+            }
         }
         guard.fence.keep(now, order.keeping);
         state.perform(node, now, |fence| fence.hold(now, order.addresses.clone(), order.until));

@@ -13,7 +13,7 @@ pub struct KnownFailure {
     pub name: &'static str,
     /// The stored plans that show it.
     pub plans: &'static [&'static str],
-    /// The number of the invariant that it breaks.
+    /// The numbers of the invariants that it breaks.
     invariant: &'static str,
     /// The parts of the violation's description. `|` separates alternatives.
     texts: &'static [&'static str],
@@ -47,14 +47,6 @@ pub const ALL: &[KnownFailure] = &[
         invariant: "I-71",
         texts: &["a wrong duration is billed"],
         circumstances: &["wrong-clock"],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "refused-request-keeps-old-connection",
-        plans: &["refused-request-keeps-old-connection"],
-        invariant: "I-19",
-        texts: &["the request on that was refused"],
-        circumstances: &[],
         faults: &[],
     },
     KnownFailure {
@@ -126,7 +118,7 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["deleted-trunk-refuses-update"],
         invariant: "I-73",
         texts: &["Refresh of the staff gets 405"],
-        circumstances: &["trunk-deleted"],
+        circumstances: &["trunk-deleted", "cluster-changed"],
         faults: &[],
     },
     KnownFailure {
@@ -158,16 +150,18 @@ pub const ALL: &[KnownFailure] = &[
     KnownFailure {
         name: "tls-binding-at-another-home",
         plans: &["tls-binding-at-another-home"],
-        invariant: "I-70",
-        texts: &["stays at Hunt"],
-        circumstances: &["registered-over-tls", "cluster-changed|fixed-home"],
+        invariant: "I-8 I-61 I-70",
+        texts: &[
+            "stays at Hunt|no target is reachable|fails: the customer ends with Released|NOTIFY reports 480|fails: nothing happens",
+        ],
+        circumstances: &["tls-binding-elsewhere"],
         faults: &[],
     },
     KnownFailure {
         name: "transfer-refused-by-old-resources",
         plans: &["transfer-refused-by-old-resources"],
         invariant: "I-61",
-        texts: &["is suspended"],
+        texts: &["is suspended|is blocked"],
         circumstances: &["restricted"],
         faults: &[],
     },
@@ -187,6 +181,62 @@ pub const ALL: &[KnownFailure] = &[
         circumstances: &["recoded", "in-flow|played"],
         faults: &[],
     },
+    KnownFailure {
+        name: "listener-outage-not-reported",
+        plans: &["listener-outage-not-reported"],
+        invariant: "I-68",
+        texts: &["Listener is incomplete after an outage that no event reports"],
+        circumstances: &[],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "direct-call-misses-flow-audio",
+        plans: &["direct-call-misses-flow-audio"],
+        invariant: "I-66",
+        texts: &["the customer does not hear the music"],
+        circumstances: &["direct", "joined"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "joined-call-stops-transcoding",
+        plans: &["joined-call-stops-transcoding"],
+        invariant: "I-66",
+        texts: &["does not hear the staff|does not hear the customer"],
+        circumstances: &["joined", "one-codec", "recoded|cluster-changed"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "repeated-invite-keeps-version",
+        plans: &["repeated-invite-keeps-version"],
+        invariant: "I-12",
+        texts: &["call #999", "under version 1: Some((\"m=|under version 1: Some((\"c="],
+        circumstances: &[],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "flow-forgets-reinvite",
+        plans: &["flow-forgets-reinvite"],
+        invariant: "I-13",
+        texts: &["call #999", "answered 200", "then 491"],
+        circumstances: &[],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "reinvite-unanswered-after-takeover",
+        plans: &["reinvite-unanswered-after-takeover"],
+        invariant: "I-8",
+        texts: &["ends with TimedOut(\"final response\")"],
+        circumstances: &["cluster-changed"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "transferor-released-before-commit",
+        plans: &["transferor-released-before-commit"],
+        invariant: "I-9",
+        texts: &["a 200 to its BYE during a transfer"],
+        circumstances: &[],
+        faults: &[],
+    },
 ];
 
 /// The entry whose invariant and text a violation has, whatever the faults were.
@@ -194,7 +244,7 @@ pub(crate) fn described_by(violation: &Violation) -> Option<&'static KnownFailur
     let bracketed = violation.found.split('[').skip(1).filter_map(|rest| Some(rest.split_once(']')?.0));
     let words: Vec<&str> = bracketed.flat_map(str::split_whitespace).collect();
     ALL.iter().find(|known| {
-        violation.clause.split(' ').any(|word| word == known.invariant)
+        violation.clause.split(' ').any(|word| known.invariant.split(' ').any(|number| number == word))
             && known.circumstances.iter().all(|part| part.split('|').any(|word| words.contains(&word)))
             && known.texts.iter().all(|part| part.split('|').any(|text| violation.found.contains(text)))
     })

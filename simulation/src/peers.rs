@@ -83,8 +83,7 @@ impl Stories {
 
     fn note(&mut self, peer: SocketAddr, number: Option<u32>, at: Instant, call: CallRef, event: Event) {
         let Some(story) = number.and_then(|number| self.calls.get_mut(&number)) else {
-            let is_conversation = number.and_then(crate::conversations::conversation_of).is_some();
-            self.unknown += usize::from(event == Event::Offered && !is_conversation);
+            self.unknown += usize::from(event == Event::Offered);
             return;
         };
         if event == Event::Offered {
@@ -281,6 +280,9 @@ fn note(
 ) {
     let mut stories = peer_state.stories.borrow_mut();
     match output {
+        // The emergency call of a conversation tries these gateways after its own.
+        Output::Event { call, .. }
+            if agent.called(call).is_some_and(|uri| uri == "112" || uri.contains(":112@")) => {}
         Output::Event { call, event } => {
             let number = number_of(agent, call, numbers);
             stories.note(address, number, at, call, event);

@@ -17,6 +17,7 @@ use super::parties::{Device, Devices, Hosts, Recorder, Registration};
 use super::resources::{CAP, PAYMENT};
 use super::script::Feature;
 use crate::agent::Message;
+use crate::plan;
 use crate::services::Health;
 
 pub(super) struct Tenant {
@@ -24,6 +25,8 @@ pub(super) struct Tenant {
     shared: Shared,
     /// Those of the PBX and of its second device.
     registrations: [Registration; 2],
+    /// The node that the devices try after their own has stayed away.
+    other_registrar: Option<u64>,
     recorder: Recorder,
     /// When a slow recorder next reads its requests.
     recorder_at: Instant,
@@ -53,6 +56,7 @@ impl Tenant {
                 is_near_cap: false,
             },
             registrations: Default::default(),
+            other_registrar: None,
             recorder: Recorder::default(),
             recorder_at: Instant::ZERO,
             deadlines: Deadlines::default(),
@@ -252,11 +256,16 @@ impl Tenant {
             .changes
             .last()
             .is_some_and(|change| change.action == Feature::Delete && change.finished == Some(tick.now));
+        let first = hosts.script.conversations[0].servers[0];
+        let periods = tick.now.since(Instant::ZERO).as_secs() / 15;
+        if periods >= 2 && plan::node_at(first).is_some() && !self.registrations[0].is_registered() {
+            self.other_registrar = Some(1 + periods % 3);
+        }
         for (registration, device) in self.registrations.iter_mut().zip(REGISTRANTS).take(count) {
             if is_recreated {
                 registration.restart();
             }
-            devices[device].server = hosts.server(device, hosts.script.conversations[0].servers[0]);
+            devices[device].server = hosts.server(device, self.other_registrar.map_or(first, plan::node));
             registration.poll(tick.now, &mut devices[device], &hosts.name());
         }
         self.registrations[0].is_registered()

@@ -53,8 +53,13 @@ impl Invariant for NoLegEarly {
         if self.effects.excuses(number, exception) {
             return None;
         }
+        let detail = if record.transfers.as_ref().is_some_and(|transfers| transfers.dialling.is_some()) {
+            " during a transfer"
+        } else {
+            ""
+        };
         Some(format!(
-            "call #{number}: node {} sends {} a 200 to its {}",
+            "call #{number}: node {} sends {} a 200 to its {}{detail}",
             sent.life.node(),
             sent.to,
             message.cseq.1

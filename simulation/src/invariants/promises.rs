@@ -247,6 +247,9 @@ fn exception_for_violation(
             let was_abandoned = has_given_up(story) || story.callees.len() > 1;
             (was_abandoned && died_amid(story, judged, at)).then_some(Exception::LateAnswer)
         }
+        Violation::Missing { header: "PRACK" } if judged.rang_at_lost_home() => {
+            Some(Exception::FixedHomeLost)
+        }
         // No other node knows such a call (docs/internals/leases.md).
         Violation::Missing { header: "PRACK" } if judged.is_emergency && judged.adoption.is_none() => {
             let was_alone = judged.node.is_some_and(|node| judged.effects.took_none_at(node, end.began));
@@ -422,7 +425,8 @@ fn is_lost(end: &End, judged: &Judged<'_>) -> bool {
 /// would move it.
 fn is_held_back(judged: &Judged<'_>) -> bool {
     let forbids = judged.plan.variety.trunk_forbids || judged.plan.variety.gateways_forbid;
-    let stops = judged.plan.faults.iter().any(|fault| fault.kind == Kind::Restart);
+    let stops =
+        judged.plan.faults.iter().any(|fault| matches!(fault.kind, Kind::Restart | Kind::RollingUpgrade));
     judged.node.is_some() && forbids && stops
 }
 

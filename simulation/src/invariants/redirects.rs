@@ -114,7 +114,14 @@ impl Chain {
             return (known.uri != uri).then(|| format!("the INVITE for {} goes to {uri}, too", known.uri));
         }
         let followed = (uri != whom).then(|| self.follows(invite, max_hops));
-        let hops = followed.as_ref().map_or(0, |followed| *followed.as_ref().unwrap_or(&0));
+        let hops = followed.as_ref().map_or_else(
+            || {
+                self.forwarder_of(uri)
+                    .filter(|asked| asked.uri.split('@').next() != uri.split('@').next())
+                    .map_or(0, |asked| asked.hops + 1)
+            },
+            |followed| *followed.as_ref().unwrap_or(&0),
+        );
         let foreign = || {
             let host = uri.split_once('@').map_or("", |(_, host)| host);
             (uri == whom && !gateways.contains(host)).then(|| format!("{uri} is no gateway's target"))
@@ -154,12 +161,12 @@ impl Chain {
         (wanted != uri).then(|| format!("it is sent on to {wanted}, and {uri} is asked"))
     }
 
-    /// Whether a 3xx had an untrusted Contact with the number of this URI. A trunk may forward the call to that number.
-    fn has_untrusted_contact_for(&self, uri: &str) -> bool {
-        let mut contacts = self.asked.iter().flat_map(|asked| &asked.moved);
-        contacts.any(|contact| {
+    /// The attempt whose 3xx had an untrusted Contact with the number of this URI. A trunk may forward the call to that.
+    fn forwarder_of(&self, uri: &str) -> Option<&Asked> {
+        let has_number = |contact: &String| {
             fate(contact) == Fate::Strange && contact.split('@').next() == uri.split('@').next()
-        })
+        };
+        self.asked.iter().find(|asked| asked.moved.iter().any(has_number))
     }
 
     /// The Contact to try next, according to the last attempt's 3xx.
@@ -240,7 +247,7 @@ impl Redirected {
             if !knows && uri != whom && chain.asked.iter().any(|asked| asked.late && asked.uri == whom) {
                 self.effects.except(number, Exception::RingingLost);
             }
-            let is_forwarded = self.forwards && uri == whom && chain.has_untrusted_contact_for(uri);
+            let is_forwarded = self.forwards && uri == whom && chain.forwarder_of(uri).is_some();
             return chain.asks(&invite, &self.gateways, max_hops, strict && !is_forwarded);
         }
         let chain = self.calls.get_mut(&number)?;

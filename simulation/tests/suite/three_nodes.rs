@@ -26,6 +26,11 @@ fn thirty_seeds_break_no_invariant() {
 fn a_hundred_seeds_of_every_trouble_break_no_invariant() {
     let (said, good) = sim(&["coverage", "--seeds", "1..101", "--jobs", "4"]);
     assert!(good, "{said}");
+    for (line, min) in [("pairs of features:", 85.0), ("judged in full:", 75.0)] {
+        let line = said.lines().find(|known| known.starts_with(line)).expect("the line is printed");
+        let share: f64 = line.split(['(', '%']).nth(1).expect("a share").trim().parse().expect("a number");
+        assert!(share >= min, "{line}");
+    }
     let (catalogue, _) = sim(&["faults"]);
     let kinds = catalogue.lines().filter_map(|line| line.split(' ').next());
     // Both ends hang up in the same moment too seldom to be asked of a hundred seeds, and these have no shards.

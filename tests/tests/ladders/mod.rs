@@ -11,6 +11,7 @@ mod dns;
 mod hunting;
 mod instructions;
 mod kernel_relay;
+mod late_messages;
 mod media;
 mod menu;
 mod minute_limit;

@@ -60,7 +60,6 @@ impl Network {
         });
         ladder.outside().page("stir.pem", &KeyPair::generate().expect("a key").serialize_pem());
         ladder.add("[stir]\nkey = 'stir.pem'\ncertificate_url = 'https://ours.example/sti.pem'");
-        ladder.wait(Duration::from_secs(1));
         let network = Network { theirs: publish(&ladder, &ca, THEIR_URL, 1), ladder, ca };
         network.revoke(&[]);
         network

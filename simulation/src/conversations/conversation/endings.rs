@@ -139,7 +139,14 @@ impl Conversation {
         // A source whose trunk is deleted gets no response.
         let is_unknown =
             cx.operator.may_have_applied(&[Feature::Delete], route.began) && route.stage().0 == Stage::Start;
-        let is_silent = self.customer().is_none() && (self.has(Feature::Placed) || is_unknown);
+        // A placed call has the trunk's only channel itself, so no target of its queue is ever free.
+        let has_only_channel =
+            self.has(Feature::Placed) && cx.hosts.has(Feature::OneChannel) && route.stage().0 == Stage::Hunt;
+        // A flow goes on if the target that the API has named is lost.
+        let is_back_in_flow = route.follows_flow && self.lost_message(cx).is_some();
+        let is_silent = has_only_channel
+            || is_back_in_flow
+            || self.customer().is_none() && (self.has(Feature::Placed) || is_unknown);
         if is_silent {
             self.fail_route(cx, "nothing happens");
             self.abandon(cx);

@@ -266,12 +266,21 @@ impl Conversation {
 
     /// The words by which the signatures of known failures tell conversations apart.
     fn circumstances(&self, cx: &Context<'_>) -> String {
-        let mut routes = self.script.steps.iter().map(|step| &step.route).chain([&self.script.features]);
         let is_registered_over_tls = cx.hosts.transport(Device::Pbx) == trunk::Transport::Tls
             && (cx.hosts.has(Feature::Registered) || cx.hosts.has(Feature::Bindings));
+        let registrar = cx.hosts.script.conversations[0].servers[0];
+        let may_use_another_home = self.script.servers != [registrar; 2]
+            || self.has(Feature::Placed)
+            || node_at(registrar).is_some();
         let words = [
-            (routes.any(|route| route.has_any(&Feature::OF_FLOWS)), "has-flow"),
-            (is_registered_over_tls, "registered-over-tls"),
+            (self.script.routes().any(|route| route.has_any(&Feature::OF_FLOWS)), "has-flow"),
+            (is_registered_over_tls && may_use_another_home, "tls-binding-elsewhere"),
+            (
+                self.legs
+                    .iter()
+                    .any(|leg| super::parties::codecs(cx.hosts.features(leg.phone.device)).len() == 1),
+                "one-codec",
+            ),
             (cx.operator.may_have_applied(&BANS, self.began), "restricted"),
             (cx.conditions.has_cluster_changed(self.began, self.ended(cx)), "cluster-changed"),
             (
