@@ -6,6 +6,7 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Json, Response};
 use cluster::{Restore, SnapshotError};
+use machine::museum::planted;
 use node::NodeHandle;
 use serde_json::{Value, json};
 use trunk::{Kind, Resource, Word};
@@ -73,7 +74,7 @@ pub(crate) async fn restore(
             done["trunks_with_passwords"] = trunks.into();
         }
     }
-    if machine::museum::planted("only-resources-restored") {
+    if planted("only-resources-restored") {
         let resources = Kind::ALL.iter().flat_map(|kind| backup.resources().all(*kind)).collect();
         node.cluster().put(resources).await;
         return Ok(Json(done));

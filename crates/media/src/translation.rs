@@ -1,6 +1,7 @@
 //! PCMA to PCMU and back, in place. Sequence numbers, timestamps and RTCP need no change.
 
 use env::{AudioFormat, DigitMethod};
+use machine::museum::planted;
 
 use crate::packet::{RtpHeader, header_length};
 
@@ -29,7 +30,7 @@ impl Translation {
         let (start, end) =
             (header_length(bytes)?, bytes.len().checked_sub(padding.map_or(0, |it| usize::from(*it)))?);
         bytes.get_mut(1).into_iter().for_each(|kind| *kind = *kind & 0x80 | payload);
-        if machine::museum::planted("other-law-dropped") {
+        if planted("other-law-dropped") {
             return None;
         }
         if let Some(table) = table {

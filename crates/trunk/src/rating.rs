@@ -1,6 +1,7 @@
 //! Call rating: the rate in force, a set-up charge, and billing increments.
 
 use machine::WallTime;
+use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use smol_str::SmolStr;
@@ -174,7 +175,7 @@ impl Quote<'_> {
     /// The seconds that are charged for an answered call.
     fn billed_s(&self, ms: u64) -> Option<u64> {
         let [first, next] = self.increments.map(|seconds| u64::from(seconds.max(1)));
-        if machine::museum::planted("last-second-free") {
+        if planted("last-second-free") {
             return Some((ms / 1000).max(first));
         }
         first.checked_add(ms.div_ceil(1000).saturating_sub(first).div_ceil(next).checked_mul(next)?)

@@ -77,8 +77,10 @@ impl Serving<'_> {
         Ok(())
     }
 
-    fn begin_prompt(&mut self, to: Side, name: &str, tenant: Option<&Name>) -> Result<(), &'static str> {
-        let to = if planted("prompt-for-the-other-leg") { to.other() } else { to };
+    fn begin_prompt(&mut self, mut to: Side, name: &str, tenant: Option<&Name>) -> Result<(), &'static str> {
+        if planted("prompt-for-the-other-leg") {
+            to = to.other();
+        }
         if !playback::is_possible(self.media, to) {
             return Err(NO_AUDIO);
         }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use ::call::{Input, LegQuality, Mark, Side};
 use env::{RelayEntry, RelayEvent, RelayId, RelaySide, SideFigures, Sound, Speech};
+use machine::museum::planted;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, ActorRuntime};
 
 use crate::calls::Calls;
@@ -220,7 +221,7 @@ impl Actor for MediaActor {
             match msg {
                 Msg::Play(index, speech) => self.play(session.stream(index), speech.map(|speech| *speech)),
                 Msg::Dtmf(index, side, digit, ms) => {
-                    if machine::museum::planted("info-digit-twice") {
+                    if planted("info-digit-twice") {
                         relay.press(session.stream(index), side.into(), digit, ms);
                     }
                     relay.press(session.stream(index), side.into(), digit, ms);
