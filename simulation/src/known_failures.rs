@@ -237,6 +237,14 @@ pub const ALL: &[KnownFailure] = &[
         circumstances: &[],
         faults: &[],
     },
+    KnownFailure {
+        name: "held-message-dropped",
+        plans: &["held-message-dropped"],
+        invariant: "I-8",
+        texts: &["ends with Unknown(408)"],
+        circumstances: &["tcp-or-tls", "cluster-changed"],
+        faults: &[],
+    },
 ];
 
 /// The entry whose invariant and text a violation has, whatever the faults were.

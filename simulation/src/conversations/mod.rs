@@ -119,9 +119,10 @@ impl Conversations {
         }
         while let Some(stream) = world.services.accept_stream().map(Stream::new) {
             let mut all = self.tenants.iter_mut().flat_map(|tenant| &mut tenant.conversations);
-            all.find(|conversation| conversation.id() == stream.number.conversation)
-                .expect("its URL names one")
-                .add_stream(stream);
+            let owner = all
+                .find(|conversation| conversation.id() == stream.number.conversation)
+                .expect("its URL names one");
+            conversation::add_stream(owner, stream);
         }
         let is_check_due = is_due(&mut self.check_at, now, Duration::from_millis(100));
         let tick = Tick::new(world, members, &self.conditions, self.deployment);
@@ -186,7 +187,7 @@ impl Conversations {
                 number,
                 features,
                 is_disturbed: verdict.disturbed_at.is_some(),
-                steps_not_taken: conversation.steps_not_taken(),
+                steps_not_taken: conversation::steps_not_taken(conversation),
             });
         }
         played

@@ -9,7 +9,7 @@ use serde_json::Value;
 use trunk::{Name, Scope};
 
 use super::Tick;
-use super::conversation::{Context, Conversation};
+use super::conversation::{self, Context, Conversation};
 use super::numbers::Number;
 use super::operator::Operator;
 use super::oracle::{BALANCE, CHANNELS, Deadlines, Expectation, REQUESTS, Rate, millionths};
@@ -94,7 +94,9 @@ impl Tenant {
         let may_begin = self.shared.operator.has_created_tenant() && self.register(tick);
         for conversation in &mut self.conversations {
             conversation.poll(&mut self.shared.context(tick, conversation.id()), may_begin);
-            if self.shared.hosts.has(Feature::OneChannel) && conversation.may_use_channel(tick.now) {
+            if self.shared.hosts.has(Feature::OneChannel)
+                && conversation::may_use_channel(conversation, tick.now)
+            {
                 self.shared.channel_used.insert(conversation.id(), tick.now);
             }
         }
@@ -103,7 +105,7 @@ impl Tenant {
     pub fn exchange_audio(&mut self, tick: &Tick<'_>) {
         self.recorder.receive_audio(tick.now);
         for conversation in &mut self.conversations {
-            conversation.exchange_audio(&mut self.shared.context(tick, conversation.id()));
+            conversation::exchange_audio(conversation, &mut self.shared.context(tick, conversation.id()));
         }
     }
 
@@ -138,7 +140,8 @@ impl Tenant {
         files: &BTreeMap<String, Vec<[i16; 2]>>,
     ) {
         for conversation in &mut self.conversations {
-            conversation.judge_records(
+            conversation::judge_records(
+                conversation,
                 &self.shared.context(tick, conversation.id()),
                 records,
                 files,
@@ -185,7 +188,7 @@ impl Tenant {
         let bounds: Vec<(usize, usize)> = self
             .conversations
             .iter()
-            .map(|conversation| conversation.channels(tick.now))
+            .map(|conversation| conversation::channels(conversation, tick.now))
             .collect::<Option<_>>()?;
         let range = bounds.iter().map(|bound| bound.0).sum()..=bounds.iter().map(|bound| bound.1).sum();
         let scope = Scope::Trunk(self.name());

@@ -113,6 +113,8 @@ mod tests {
     #[test]
     fn calls_after_the_one_that_fails_are_left_out() {
         assert_eq!(shortest(100, |calls| calls >= 37), 37);
-        assert_eq!(shortest(2, |_| true), 1);
+        assert_eq!(shortest(2, |calls| calls >= 1), 1);
+        // A conversation may fail without any plain call.
+        assert_eq!(shortest(2, |_| true), 0);
     }
 }

@@ -7,7 +7,7 @@ use trunk::Transport;
 
 use super::legs::Role;
 use super::route::Stage;
-use super::{BANS, Context, Conversation, Phase};
+use super::{BANS, Context, Conversation, Phase, transfer};
 use crate::conversations::oracle::{ENDS, Expectation, SURVIVES};
 use crate::conversations::parties::Ending;
 use crate::conversations::script::Feature;
@@ -83,10 +83,10 @@ impl Conversation {
         }
         match ending {
             _ if self.phase != Phase::Running => {}
-            _ if fails_transfer => self.fail_transfer(cx, &found),
+            _ if fails_transfer => transfer::fail_transfer(self, cx, &found),
             _ if !is_essential => {}
             Ending::Left | Ending::TimedOut(_) => self.end(cx),
-            Ending::Released | Ending::Refused(..) | Ending::Unknown => self.explain_end(cx, &found),
+            Ending::Released | Ending::Refused(..) | Ending::Unknown(_) => self.explain_end(cx, &found),
         }
     }
 
@@ -131,7 +131,7 @@ impl Conversation {
                 || self.lost_message(cx).is_some()
                 || cx.is_restricted(transfer.began);
             if is_silent {
-                self.fail_transfer(cx, "nothing happens");
+                transfer::fail_transfer(self, cx, "nothing happens");
             }
             return is_silent;
         }
@@ -214,7 +214,7 @@ impl Conversation {
             .as_ref()
             .is_some_and(|transfer| transfer.is_under_way() && transfer.transferor.is_none_or(has_left))
         {
-            self.fail_transfer(cx, how);
+            transfer::fail_transfer(self, cx, how);
         } else if self.route.is_some() {
             self.fail_route(cx, how);
         } else {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use machine::Instant;
 
-use super::{Context, Conversation, Phase};
+use super::{Context, Conversation, Phase, transfer};
 use crate::agent::Message;
 use crate::conversations::numbers::{Number, Party};
 use crate::conversations::oracle::{CopyKind, REQUESTS, RULES, Rate, TRANSFER};
@@ -159,7 +159,7 @@ impl Conversation {
             for event in std::mem::take(&mut leg.phone.events) {
                 match event {
                     Event::Refused(change, status) => self.check_refusal(cx, index, change, status),
-                    event => self.handle_transfer_event(cx, index, event),
+                    event => transfer::handle_transfer_event(self, cx, index, event),
                 }
             }
             if is_answered {

@@ -2,6 +2,9 @@
 //!
 //! Any action may come at any moment, so nothing here predicts the product's steps. The parties' observations decide who
 //! should be connected, and whatever differs from that has a deadline.
+//!
+//! [`Conversation`] has the life cycle and the legs. `actions`, `orders` and `transfer` act on it, and `audio`, `route` and
+//! `records` judge it.
 
 mod actions;
 mod audio;
@@ -34,6 +37,11 @@ use legs::{Leg, Role};
 use orders::Orders;
 use route::Route;
 use transfer::Transfer;
+
+pub(super) use actions::steps_not_taken;
+pub(super) use audio::{add_stream, exchange_audio};
+pub(super) use records::judge_records;
+pub(super) use route::{channels, may_use_channel};
 
 /// What a conversation needs of its tenant and its world.
 pub(super) struct Context<'a> {
@@ -152,10 +160,10 @@ impl Conversation {
             self.verdict.disturbed_at = Some(cx.now);
         }
         self.poll_legs(cx);
-        self.poll_orders(cx);
+        orders::poll_orders(self, cx);
         if self.phase == Phase::Running {
-            self.poll_transfer(cx);
-            self.poll_agenda(cx);
+            transfer::poll_transfer(self, cx);
+            actions::poll_agenda(self, cx);
             // A hang-up counts before the other leg can learn of it.
             self.poll_legs(cx);
         }
@@ -167,10 +175,10 @@ impl Conversation {
         match self.phase {
             Phase::Waiting | Phase::Over(_) => return,
             Phase::Running => {
-                unmet.extend(self.expected_progress(cx));
+                unmet.extend(route::expected_progress(self, cx));
                 unmet.extend(self.expected_changes());
-                unmet.extend(self.expected_audio(cx));
-                unmet.extend(self.expected_silence(cx));
+                unmet.extend(audio::expected_audio(self, cx));
+                unmet.extend(audio::expected_silence(self, cx));
             }
             Phase::Ending(_) if self.legs.iter().any(|leg| leg.phone.is_live()) => {}
             Phase::Ending(_) => self.phase = Phase::Over(cx.now),
@@ -224,7 +232,7 @@ impl Conversation {
         let staff = self.number(Party::Staff, 0).to_string();
         let customer = self.number(Party::Customer, 0).to_string();
         if self.has(Feature::Placed) {
-            self.place(cx);
+            orders::place(self, cx);
         } else if self.script.is_outgoing() {
             let dialled = if self.has(Feature::Emergency) { "112" } else { &customer };
             self.call(cx, Role::Staff(0), Device::Pbx, [&staff, dialled], Vec::new());
@@ -273,6 +281,10 @@ impl Conversation {
             || self.has(Feature::Placed)
             || node_at(registrar).is_some();
         let words = [
+            (
+                self.legs.iter().any(|leg| cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp),
+                "tcp-or-tls",
+            ),
             (self.script.routes().any(|route| route.has_any(&Feature::OF_FLOWS)), "has-flow"),
             (is_registered_over_tls && may_use_another_home, "tls-binding-elsewhere"),
             (
@@ -323,6 +335,15 @@ impl Conversation {
             .map(|leg| cx.devices[leg.phone.device].dialogs[leg.phone.dialog].next_hop().ip());
         self.verdict.features.has(Feature::FixedHome)
             || next_hops.map(crate::deployment::primary).any(|address| node_at(address).is_some())
+    }
+
+    /// The route of the call, and that of its transfer.
+    fn routes_mut(&mut self) -> impl Iterator<Item = &mut Route> {
+        self.route.iter_mut().chain(self.transfer.iter_mut().filter_map(|transfer| transfer.route.as_mut()))
+    }
+
+    fn ended(&self, cx: &Context<'_>) -> Instant {
+        if let Phase::Over(at) = self.phase { at } else { cx.now }
     }
 
     fn has(&self, feature: Feature) -> bool {

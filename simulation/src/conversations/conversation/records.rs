@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::legs::Leg;
-use super::{Context, Conversation, Phase};
+use super::{Context, Conversation};
 use crate::conversations::numbers::Number;
 use crate::conversations::oracle::{
     CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PRICED, RECORDER, Recording, judge_prices, millionths,
@@ -17,165 +17,168 @@ use crate::conversations::tone::Detector;
 use crate::fault::Kind;
 use crate::invariants::Exception;
 
-impl Conversation {
-    /// `records` and `files` are those of the whole world.
-    pub fn judge_records(
-        &mut self,
-        cx: &Context<'_>,
-        records: &[Value],
-        files: &BTreeMap<String, Vec<[i16; 2]>>,
-        recorder: &Recorder,
-    ) {
-        let names_it = |field: &Value| {
-            field.as_str().and_then(Number::find).is_some_and(|number| number.conversation == self.script.id)
-        };
-        let records: Vec<&Value> =
-            records.iter().filter(|record| names_it(&record["from"]) || names_it(&record["to"])).collect();
-        for record in &records {
-            tracing::debug!(call = self.call_number(), %record);
-        }
-        let context = self.circumstances(cx);
-        let legs: Vec<CarrierLeg> = self.legs.iter().filter_map(|leg| self.carrier_leg(cx, leg)).collect();
-        judge_prices(&legs, &records, &context, &mut self.verdict);
-        self.judge_links(&records, &context);
-        for record in records.iter().filter(|record| millionths(&record["amount"]) != 0) {
-            if record["tenant"] != cx.hosts.name().as_str() {
-                self.verdict.fail(PRICED, format!("the tenant {} is charged{context}", record["tenant"]));
-            }
-        }
-
-        let events: Vec<&str> = records
-            .iter()
-            .filter_map(|record| record["events"].as_array())
-            .flatten()
-            .filter_map(Value::as_str)
-            .collect();
-        let has_event = |name: &&str| events.iter().any(|event| event.starts_with(*name));
-        for missing in self.events.iter().filter(|name| !has_event(name)) {
-            self.verdict.fail(EVENTS, format!("`{missing}` is missing{context}: {events:?}"));
-        }
-
-        let mut copies = self.live_copies(cx, recorder);
-        let is_its = |name: &str| {
-            records.iter().filter_map(|record| record["id"].as_str()).any(|id| name.contains(id))
-        };
-        copies.extend(files.iter().filter(|(name, _)| is_its(name)).map(|(_, frames)| read_file(frames)));
-        let is_disturbed = self.verdict.disturbed_at.is_some();
-        let ended = self.ended(cx);
-        let explain = |kind: CopyKind| {
-            let had_outage = cx.conditions.had_outage(kind.service(), self.began, ended);
-            let is_reported = kind.failure_events().iter().any(has_event);
-            let is_siprec = kind == CopyKind::Siprec;
-            match (had_outage || is_siprec && is_disturbed, is_reported) {
-                _ if is_siprec && cx.conditions.had_fault(&[Kind::Corruption], self.began, ended) => {
-                    Ok(Exception::CorruptedMessage)
-                }
-                (true, true) => Ok(Exception::ServiceOutage),
-                (true, false) if had_outage => Err("after an outage that no event reports".to_owned()),
-                _ => Err(format!("with the events {events:?}")),
-            }
-        };
-        self.copies.judge(self.script.id, &copies, &context, explain, &mut self.verdict);
+/// `records` and `files` are those of the whole world.
+pub(in crate::conversations) fn judge_records(
+    conversation: &mut Conversation,
+    cx: &Context<'_>,
+    records: &[Value],
+    files: &BTreeMap<String, Vec<[i16; 2]>>,
+    recorder: &Recorder,
+) {
+    let names_it = |field: &Value| {
+        field
+            .as_str()
+            .and_then(Number::find)
+            .is_some_and(|number| number.conversation == conversation.script.id)
+    };
+    let records: Vec<&Value> =
+        records.iter().filter(|record| names_it(&record["from"]) || names_it(&record["to"])).collect();
+    for record in &records {
+        tracing::debug!(call = conversation.call_number(), %record);
     }
-
-    pub(super) fn ended(&self, cx: &Context<'_>) -> machine::Instant {
-        if let Phase::Over(at) = self.phase { at } else { cx.now }
-    }
-
-    fn carrier_leg(&self, cx: &Context<'_>, leg: &Leg) -> Option<CarrierLeg> {
-        let phone = &leg.phone;
-        // A caller may have missed its answer.
-        if phone.answered.is_none() && !(phone.is_caller && leg.is_timing_disturbed) {
-            return None;
-        }
-        let answered = phone.answered.unwrap_or(cx.now);
-        let ended = phone.ended.as_ref().map_or(cx.now, |(at, _)| *at);
-        // The record of a leg that has left by a transfer lasts until the joined call ends.
-        let last = if self.is_transferred { self.ended(cx) } else { ended };
-        let is_exact = !leg.is_timing_disturbed && self.verdict.disturbed_at < Some(last);
-        let change = cx.operator.changes.iter().find(|change| change.action == Feature::Reprice);
-        Some(CarrierLeg {
-            rate: leg.rate?,
-            is_certain: phone.is_confirmed && (phone.is_caller || leg.was_connected),
-            duration: (ended.since(answered), last.since(answered)),
-            is_exact,
-            is_repriced: match change {
-                _ if leg.is_timing_disturbed && change.is_some() => None,
-                Some(change)
-                    if change.confirmed.is_some_and(|at| at + Duration::from_secs(1) < self.began) =>
-                {
-                    Some(true)
-                }
-                Some(change) if change.requested <= answered + Duration::from_secs(1) => None,
-                _ => Some(false),
-            },
-        })
-    }
-
-    /// I-62: the answered records of a conversation are linked to its first, unless a consultation was not joined.
-    fn judge_links(&mut self, records: &[&Value], context: &str) {
-        let is_root = |record: &&&Value| !record["answered_at"].is_null() && record["linked_id"].is_null();
-        let steps = self.script.steps.iter().filter(|step| step.action.is_transfer());
-        let consultations = (1..)
-            .zip(steps)
-            .filter(|(route, step)| step.action == Feature::Attended && !self.reached.contains(route));
-        for link in records.iter().map(|record| &record["linked_id"]).filter(|link| !link.is_null()) {
-            if records.iter().all(|record| record["id"] != *link) {
-                self.verdict.fail(
-                    CHANNELS,
-                    format!("a record is linked to {link}, which is not of this call{context}"),
-                );
-            }
-        }
-        let roots = records.iter().filter(is_root).count();
-        if roots > 1 + consultations.count() {
-            self.verdict.fail(CHANNELS, format!("{roots} answered records have no link{context}"));
+    let context = conversation.circumstances(cx);
+    let legs: Vec<CarrierLeg> =
+        conversation.legs.iter().filter_map(|leg| carrier_leg(conversation, cx, leg)).collect();
+    judge_prices(&legs, &records, &context, &mut conversation.verdict);
+    judge_links(conversation, &records, &context);
+    for record in records.iter().filter(|record| millionths(&record["amount"]) != 0) {
+        if record["tenant"] != cx.hosts.name().as_str() {
+            conversation.verdict.fail(PRICED, format!("the tenant {} is charged{context}", record["tenant"]));
         }
     }
 
-    /// The copies at recorders and listeners, which must have been closed. I-64.
-    fn live_copies(&mut self, cx: &Context<'_>, recorder: &Recorder) -> Vec<Recording> {
-        let mut copies = Vec::new();
-        let mut calls = BTreeSet::new();
-        let context = self.circumstances(cx);
-        let closed = self.ended(cx) + Duration::from_secs(4);
-        let outage = |kind: CopyKind| {
-            cx.conditions.had_outage(kind.service(), self.began, closed).then_some(Exception::ServiceOutage)
-        };
-        let corruption = cx
-            .conditions
-            .had_fault(&[Kind::Corruption], self.began, closed)
-            .then_some(Exception::CorruptedMessage);
-        for session in recorder.sessions.iter().filter(|session| session.conversation == Some(self.script.id))
-        {
-            if session.is_acknowledged && !calls.insert(&session.call) {
-                self.verdict.fail_unless(
-                    outage(CopyKind::Siprec).or(corruption),
-                    RECORDER,
-                    format!("call {} has two dialogs{context}", session.call),
-                );
-            }
-            if session.is_acknowledged && !session.is_ended {
-                let exception = outage(CopyKind::Siprec)
-                    .or(self.verdict.if_disturbed(self.began, Exception::DelayedByFault));
-                self.verdict.fail_unless(exception, ENDS, format!("the recorder is not released{context}"));
-            }
-            copies.push(copy_of(CopyKind::Siprec, &session.tracks));
-        }
-        for stream in &self.streams {
-            if stream.peer.is_open() {
-                self.verdict.fail_unless(
-                    outage(CopyKind::Listener),
-                    ENDS,
-                    format!("a stream is not closed{context}"),
-                );
-            }
-            if !stream.is_bot() {
-                copies.push(copy_of(CopyKind::Listener, &stream.tracks));
-            }
-        }
-        copies
+    let events: Vec<&str> = records
+        .iter()
+        .filter_map(|record| record["events"].as_array())
+        .flatten()
+        .filter_map(Value::as_str)
+        .collect();
+    let has_event = |name: &&str| events.iter().any(|event| event.starts_with(*name));
+    for missing in conversation.events.iter().filter(|name| !has_event(name)) {
+        conversation.verdict.fail(EVENTS, format!("`{missing}` is missing{context}: {events:?}"));
     }
+
+    let mut copies = live_copies(conversation, cx, recorder);
+    let is_its =
+        |name: &str| records.iter().filter_map(|record| record["id"].as_str()).any(|id| name.contains(id));
+    copies.extend(files.iter().filter(|(name, _)| is_its(name)).map(|(_, frames)| read_file(frames)));
+    let is_disturbed = conversation.verdict.disturbed_at.is_some();
+    let ended = conversation.ended(cx);
+    let explain = |kind: CopyKind| {
+        let had_outage = cx.conditions.had_outage(kind.service(), conversation.began, ended);
+        let is_reported = kind.failure_events().iter().any(has_event);
+        let is_siprec = kind == CopyKind::Siprec;
+        match (had_outage || is_siprec && is_disturbed, is_reported) {
+            _ if is_siprec && cx.conditions.had_fault(&[Kind::Corruption], conversation.began, ended) => {
+                Ok(Exception::CorruptedMessage)
+            }
+            (true, true) => Ok(Exception::ServiceOutage),
+            (true, false) if had_outage => Err("after an outage that no event reports".to_owned()),
+            _ => Err(format!("with the events {events:?}")),
+        }
+    };
+    conversation.copies.judge(conversation.script.id, &copies, &context, explain, &mut conversation.verdict);
+}
+
+fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Option<CarrierLeg> {
+    let phone = &leg.phone;
+    // A caller may have missed its answer.
+    if phone.answered.is_none() && !(phone.is_caller && leg.is_timing_disturbed) {
+        return None;
+    }
+    let answered = phone.answered.unwrap_or(cx.now);
+    let ended = phone.ended.as_ref().map_or(cx.now, |(at, _)| *at);
+    // The record of a leg that has left by a transfer lasts until the joined call ends.
+    let last = if conversation.is_transferred { conversation.ended(cx) } else { ended };
+    let is_exact = !leg.is_timing_disturbed && conversation.verdict.disturbed_at < Some(last);
+    let change = cx.operator.changes.iter().find(|change| change.action == Feature::Reprice);
+    Some(CarrierLeg {
+        rate: leg.rate?,
+        is_certain: phone.is_confirmed && (phone.is_caller || leg.was_connected),
+        duration: (ended.since(answered), last.since(answered)),
+        is_exact,
+        is_repriced: match change {
+            _ if leg.is_timing_disturbed && change.is_some() => None,
+            Some(change)
+                if change.confirmed.is_some_and(|at| at + Duration::from_secs(1) < conversation.began) =>
+            {
+                Some(true)
+            }
+            Some(change) if change.requested <= answered + Duration::from_secs(1) => None,
+            _ => Some(false),
+        },
+    })
+}
+
+/// I-62: the answered records of a conversation are linked to its first, unless a consultation was not joined.
+fn judge_links(conversation: &mut Conversation, records: &[&Value], context: &str) {
+    let is_root = |record: &&&Value| !record["answered_at"].is_null() && record["linked_id"].is_null();
+    let steps = conversation.script.steps.iter().filter(|step| step.action.is_transfer());
+    let consultations = (1..)
+        .zip(steps)
+        .filter(|(route, step)| step.action == Feature::Attended && !conversation.reached.contains(route));
+    for link in records.iter().map(|record| &record["linked_id"]).filter(|link| !link.is_null()) {
+        if records.iter().all(|record| record["id"] != *link) {
+            conversation
+                .verdict
+                .fail(CHANNELS, format!("a record is linked to {link}, which is not of this call{context}"));
+        }
+    }
+    let roots = records.iter().filter(is_root).count();
+    if roots > 1 + consultations.count() {
+        conversation.verdict.fail(CHANNELS, format!("{roots} answered records have no link{context}"));
+    }
+}
+
+/// The copies at recorders and listeners, which must have been closed. I-64.
+fn live_copies(conversation: &mut Conversation, cx: &Context<'_>, recorder: &Recorder) -> Vec<Recording> {
+    let mut copies = Vec::new();
+    let mut calls = BTreeSet::new();
+    let context = conversation.circumstances(cx);
+    let closed = conversation.ended(cx) + Duration::from_secs(4);
+    let outage = |kind: CopyKind| {
+        cx.conditions
+            .had_outage(kind.service(), conversation.began, closed)
+            .then_some(Exception::ServiceOutage)
+    };
+    let corruption = cx
+        .conditions
+        .had_fault(&[Kind::Corruption], conversation.began, closed)
+        .then_some(Exception::CorruptedMessage);
+    for session in
+        recorder.sessions.iter().filter(|session| session.conversation == Some(conversation.script.id))
+    {
+        if session.is_acknowledged && !calls.insert(&session.call) {
+            conversation.verdict.fail_unless(
+                outage(CopyKind::Siprec).or(corruption),
+                RECORDER,
+                format!("call {} has two dialogs{context}", session.call),
+            );
+        }
+        if session.is_acknowledged && !session.is_ended {
+            let exception = outage(CopyKind::Siprec)
+                .or(conversation.verdict.if_disturbed(conversation.began, Exception::DelayedByFault));
+            conversation.verdict.fail_unless(
+                exception,
+                ENDS,
+                format!("the recorder is not released{context}"),
+            );
+        }
+        copies.push(copy_of(CopyKind::Siprec, &session.tracks));
+    }
+    for stream in &conversation.streams {
+        if stream.peer.is_open() {
+            conversation.verdict.fail_unless(
+                outage(CopyKind::Listener),
+                ENDS,
+                format!("a stream is not closed{context}"),
+            );
+        }
+        if !stream.is_bot() {
+            copies.push(copy_of(CopyKind::Listener, &stream.tracks));
+        }
+    }
+    copies
 }
 
 fn copy_of(kind: CopyKind, tracks: &[Receiver; 2]) -> Recording {

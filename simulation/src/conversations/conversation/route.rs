@@ -135,147 +135,152 @@ impl Route {
     }
 }
 
-impl Conversation {
-    /// Whether it may hold a channel of its trunk. A caller in a flow with a queue holds none until a target is called.
-    pub fn may_use_channel(&self, now: Instant) -> bool {
-        let is_waiting = self.route.as_ref().is_some_and(|route| {
-            route.has_queue()
-                && route.index == 0
-                && route.offered.is_none_or(|at| now.since(at) > RING + ENGAGED)
-        });
-        match self.phase {
-            Phase::Waiting => false,
-            Phase::Running => {
-                !is_waiting || self.legs.iter().any(|leg| !leg.phone.is_caller && leg.phone.is_live())
-            }
-            Phase::Ending(_) => true,
-            // The cluster may learn of the end only when a transaction times out.
-            Phase::Over(at) => {
-                now.since(at)
-                    < Duration::from_secs(if self.verdict.disturbed_at >= Some(at) { 40 } else { 1 })
-            }
+/// Whether it may hold a channel of its trunk. A caller in a flow with a queue holds none until a target is called.
+pub(in crate::conversations) fn may_use_channel(conversation: &Conversation, now: Instant) -> bool {
+    let is_waiting = conversation.route.as_ref().is_some_and(|route| {
+        route.has_queue() && route.index == 0 && route.offered.is_none_or(|at| now.since(at) > RING + ENGAGED)
+    });
+    match conversation.phase {
+        Phase::Waiting => false,
+        Phase::Running => {
+            !is_waiting || conversation.legs.iter().any(|leg| !leg.phone.is_caller && leg.phone.is_live())
+        }
+        Phase::Ending(_) => true,
+        // The cluster may learn of the end only when a transaction times out.
+        Phase::Over(at) => {
+            now.since(at)
+                < Duration::from_secs(if conversation.verdict.disturbed_at >= Some(at) { 40 } else { 1 })
         }
     }
+}
 
-    /// The fewest and the most channels that it holds; `None` while that changes.
-    pub fn channels(&self, now: Instant) -> Option<(usize, usize)> {
-        match (self.phase, self.steady, self.partner) {
-            (Phase::Waiting | Phase::Over(_), ..) if !self.may_use_channel(now) => Some((0, 0)),
-            (Phase::Running, Some(_), Some(partner)) if self.deadlines.are_met() => {
-                let at_pbx = usize::from(self.legs[partner].phone.device == Device::Pbx);
-                // A forwarded leg takes a channel, and so does the first half of a placed call.
-                let routes: Vec<&Features> = self.script.routes().collect();
-                let count =
-                    |feature| self.reached.iter().filter(|index| routes[**index].has(feature)).count();
-                let others = count(Feature::Forward)
-                    + usize::from(self.has(Feature::Placed))
-                    + usize::from(self.is_redirected_by_order);
-                // An overflow target takes none.
-                Some((at_pbx.saturating_sub(count(Feature::Overflow)), at_pbx + others))
-            }
-            _ => None,
+/// The fewest and the most channels that it holds; `None` while that changes.
+pub(in crate::conversations) fn channels(
+    conversation: &Conversation,
+    now: Instant,
+) -> Option<(usize, usize)> {
+    match (conversation.phase, conversation.steady, conversation.partner) {
+        (Phase::Waiting | Phase::Over(_), ..) if !may_use_channel(conversation, now) => Some((0, 0)),
+        (Phase::Running, Some(_), Some(partner)) if conversation.deadlines.are_met() => {
+            let at_pbx = usize::from(conversation.legs[partner].phone.device == Device::Pbx);
+            // A forwarded leg takes a channel, and so does the first half of a placed call.
+            let routes: Vec<&Features> = conversation.script.routes().collect();
+            let count =
+                |feature| conversation.reached.iter().filter(|index| routes[**index].has(feature)).count();
+            let others = count(Feature::Forward)
+                + usize::from(conversation.has(Feature::Placed))
+                + usize::from(conversation.is_redirected_by_order);
+            // An overflow target takes none.
+            Some((at_pbx.saturating_sub(count(Feature::Overflow)), at_pbx + others))
         }
+        _ => None,
     }
+}
 
-    /// The route of the call, and that of its transfer.
-    pub(super) fn routes_mut(&mut self) -> impl Iterator<Item = &mut Route> {
-        self.route.iter_mut().chain(self.transfer.iter_mut().filter_map(|transfer| transfer.route.as_mut()))
-    }
-
-    /// Follows the route by what the customer hears, and lets the customer and the bot do their parts.
-    pub(super) fn follow_route(&mut self, cx: &mut Context<'_>, customer: usize, heard: Option<Tone>) {
-        let Some(route) = &mut self.route else { return };
-        let now = cx.now;
-        match heard {
-            _ if route.follows_flow && now < route.began + Duration::from_secs(1) => {}
-            Some(Tone::Menu(part)) if route.features.has(Feature::Menu) => {
-                let repeated = route.follow_menu(now, part);
-                if repeated > REPEATED_MAX && !route.follows_flow {
-                    let is_delayed = cx.conditions.had_fault(&[Kind::Delay], route.began, now);
-                    self.verdict.fail_unless(
-                        is_delayed.then_some(Exception::HarmedMessage),
-                        MENU,
-                        format!("the menu goes back to its part {part}"),
-                    );
-                }
-            }
-            Some(Tone::Music) if route.has_queue() && !route.follows_flow => route.enter(now, Stage::Hunt),
-            _ => {}
-        }
-        let (stage, since) = route.stage();
-        if route.features.has(Feature::Menu) && stage <= Stage::Menu && now >= route.key_at {
-            route.key_at = now + KEY_AGAIN;
-            let phone = &mut self.legs[customer].phone;
-            phone.press(&mut cx.devices[phone.device], MENU_KEY);
-        }
-        for bot in self.streams.iter().filter(|stream| stream.is_bot() && stream.number.route == route.index)
-        {
-            match bot.peer.is_open() && (stage > Stage::Bot || now >= since + BOT_TALKS) {
-                true if route.features.has(Feature::BotFails) => bot.peer.fail(),
-                true => bot.peer.close(),
-                false => {}
+/// Follows the route by what the customer hears, and lets the customer and the bot do their parts.
+pub(super) fn follow_route(
+    conversation: &mut Conversation,
+    cx: &mut Context<'_>,
+    customer: usize,
+    heard: Option<Tone>,
+) {
+    let Some(route) = &mut conversation.route else { return };
+    let now = cx.now;
+    match heard {
+        _ if route.follows_flow && now < route.began + Duration::from_secs(1) => {}
+        Some(Tone::Menu(part)) if route.features.has(Feature::Menu) => {
+            let repeated = route.follow_menu(now, part);
+            if repeated > REPEATED_MAX && !route.follows_flow {
+                let is_delayed = cx.conditions.had_fault(&[Kind::Delay], route.began, now);
+                conversation.verdict.fail_unless(
+                    is_delayed.then_some(Exception::HarmedMessage),
+                    MENU,
+                    format!("the menu goes back to its part {part}"),
+                );
             }
         }
-        let index = route.index;
-        if let Some(person) = self.speaker_of(heard, index) {
-            self.legs[customer].was_connected = true;
-            self.legs[person].was_connected = true;
-            self.reach(cx, person);
+        Some(Tone::Music) if route.has_queue() && !route.follows_flow => route.enter(now, Stage::Hunt),
+        _ => {}
+    }
+    let (stage, since) = route.stage();
+    if route.features.has(Feature::Menu) && stage <= Stage::Menu && now >= route.key_at {
+        route.key_at = now + KEY_AGAIN;
+        let phone = &mut conversation.legs[customer].phone;
+        phone.press(&mut cx.devices[phone.device], MENU_KEY);
+    }
+    for bot in
+        conversation.streams.iter().filter(|stream| stream.is_bot() && stream.number.route == route.index)
+    {
+        match bot.peer.is_open() && (stage > Stage::Bot || now >= since + BOT_TALKS) {
+            true if route.features.has(Feature::BotFails) => bot.peer.fail(),
+            true => bot.peer.close(),
+            false => {}
         }
     }
-
-    /// The leg of a route's person, if it is up and sends this tone.
-    pub(super) fn speaker_of(&self, tone: Option<Tone>, route: usize) -> Option<usize> {
-        self.legs.iter().rposition(|leg| {
-            leg.role == Role::Staff(route) && leg.phone.is_up() && Some(leg.phone.tone) == tone
-        })
+    let index = route.index;
+    if let Some(person) = speaker_of(conversation, heard, index) {
+        conversation.legs[customer].was_connected = true;
+        conversation.legs[person].was_connected = true;
+        reach(conversation, cx, person);
     }
+}
 
-    /// The next stage of the newest route.
-    pub(super) fn expected_progress(&self, cx: &Context<'_>) -> Option<Expectation> {
-        let route =
-            self.transfer.as_ref().and_then(|transfer| transfer.route.as_ref()).or(self.route.as_ref())?;
-        let (stage, since) = route.stage();
-        let is_channel_taken = cx.channel_taken.is_some_and(|at| cx.now.since(at) < Duration::from_secs(1));
-        // A customer that holds hears nothing, and a stream that hangs is given up after its third ping.
-        let is_suspended = self.customer().is_some_and(|customer| self.legs[customer].phone.is_holding)
+/// The leg of a route's person, if it is up and sends this tone.
+pub(super) fn speaker_of(conversation: &Conversation, tone: Option<Tone>, route: usize) -> Option<usize> {
+    conversation
+        .legs
+        .iter()
+        .rposition(|leg| leg.role == Role::Staff(route) && leg.phone.is_up() && Some(leg.phone.tone) == tone)
+}
+
+/// The next stage of the newest route.
+pub(super) fn expected_progress(conversation: &Conversation, cx: &Context<'_>) -> Option<Expectation> {
+    let route = conversation
+        .transfer
+        .as_ref()
+        .and_then(|transfer| transfer.route.as_ref())
+        .or(conversation.route.as_ref())?;
+    let (stage, since) = route.stage();
+    let is_channel_taken = cx.channel_taken.is_some_and(|at| cx.now.since(at) < Duration::from_secs(1));
+    // A customer that holds hears nothing, and a stream that hangs is given up after its third ping.
+    let is_suspended =
+        conversation.customer().is_some_and(|customer| conversation.legs[customer].phone.is_holding)
             || route.features.has(Feature::Queue) && (is_channel_taken || cx.is_restricted(since))
             || stage == Stage::Bot && cx.conditions.had_outage(Some(Service::Streams), since, cx.now);
-        let within = if is_suspended { SUSPENDED_MAX } else { route.stage_max() };
-        let text = format!("route {} ({}) stays at {stage:?}", route.index, route.features);
-        Some(Expectation { clause: SERVED, text, within })
-    }
+    let within = if is_suspended { SUSPENDED_MAX } else { route.stage_max() };
+    let text = format!("route {} ({}) stays at {stage:?}", route.index, route.features);
+    Some(Expectation { clause: SERVED, text, within })
+}
 
-    fn reach(&mut self, cx: &Context<'_>, person: usize) {
-        let route = self.route.take().expect("a route has led here");
-        self.partner = Some(person);
-        self.reached.push(route.index);
-        self.events.extend(route.events());
-        let features = route.features.0.iter().filter(|feature| **feature != Feature::Long);
-        self.verdict.features.0.extend(features);
-        let has_passed = |stage| route.stages.iter().any(|(passed, _)| *passed == stage);
-        let (skipped, exception) =
-            if route.features.has_any(&[Feature::Bot, Feature::BotFails]) && !has_passed(Stage::Bot) {
-                (
-                    "bot",
-                    cx.conditions
-                        .had_outage(Some(Service::Streams), route.began, cx.now)
-                        .then_some(Exception::ServiceOutage),
-                )
-            } else if route.features.has(Feature::Menu)
-                && !has_passed(Stage::Menu)
-                && !self.verdict.features.has(Feature::Hold)
-            {
-                ("menu", self.verdict.if_disturbed(route.began, Exception::AudioGap))
-            } else {
-                return;
-            };
-        self.verdict.fail_unless(
-            exception,
-            SERVED,
-            format!("the caller has not heard the {skipped}{}", self.circumstances(cx)),
-        );
-    }
+fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
+    let route = conversation.route.take().expect("a route has led here");
+    conversation.partner = Some(person);
+    conversation.reached.push(route.index);
+    conversation.events.extend(route.events());
+    let features = route.features.0.iter().filter(|feature| **feature != Feature::Long);
+    conversation.verdict.features.0.extend(features);
+    let has_passed = |stage| route.stages.iter().any(|(passed, _)| *passed == stage);
+    let (skipped, exception) =
+        if route.features.has_any(&[Feature::Bot, Feature::BotFails]) && !has_passed(Stage::Bot) {
+            (
+                "bot",
+                cx.conditions
+                    .had_outage(Some(Service::Streams), route.began, cx.now)
+                    .then_some(Exception::ServiceOutage),
+            )
+        } else if route.features.has(Feature::Menu)
+            && !has_passed(Stage::Menu)
+            && !conversation.verdict.features.has(Feature::Hold)
+        {
+            ("menu", conversation.verdict.if_disturbed(route.began, Exception::AudioGap))
+        } else {
+            return;
+        };
+    conversation.verdict.fail_unless(
+        exception,
+        SERVED,
+        format!("the caller has not heard the {skipped}{}", conversation.circumstances(cx)),
+    );
 }
 
 /// The time for which a queue's agent is busy at first.

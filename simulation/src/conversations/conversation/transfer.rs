@@ -8,7 +8,7 @@ use serde_json::json;
 use super::legs::Role;
 use super::orders::Order;
 use super::route::{Route, Stage};
-use super::{Context, Conversation, Phase};
+use super::{Context, Conversation, Phase, audio, orders, route};
 use crate::conversations::numbers::Party;
 use crate::conversations::oracle::{Endpoint, TRANSFER};
 use crate::conversations::parties::{Change, Device, Ending, Event};
@@ -48,285 +48,321 @@ impl Transfer {
     }
 }
 
-impl Conversation {
-    /// Returns whether the transfer could be begun.
-    pub(super) fn begin_transfer(&mut self, cx: &mut Context<'_>, step: &Step, index: usize) -> bool {
-        let is_able = match (step.action, self.partner) {
-            (Feature::ApiTransfer, Some(_)) => true,
-            (Feature::ApiTransfer, None) => {
-                let is_in_flow = |route: &Route| {
-                    route.has_flow() && route.stage().0 < Stage::Ringing && route.stage().0 > Stage::Start
-                };
-                self.route.as_ref().is_some_and(is_in_flow) && !step.route.has(Feature::Busy)
-            }
-            (_, partner) => partner.is_some_and(|partner| self.legs[partner].phone.device == Device::Pbx),
-        };
-        if !is_able || self.transfer.is_some() || !self.orders.is_ready() || self.customer().is_none() {
-            return false;
-        }
-        let mut consultation = None;
-        if step.action == Feature::Attended {
-            let from = self.number(Party::Staff, 0).to_string();
-            let to = Delivery::new(cx.hosts, self.script.id, index, &step.route).dialled().to_string();
-            consultation = Some(self.call(cx, Role::Consultation, Device::Pbx, [&from, &to], Vec::new()));
-        }
-        if let (Some(partner), true) = (self.partner, step.action != Feature::ApiTransfer && step.variant < 6)
-        {
-            self.legs[partner].phone.change(Change::Hold);
-        }
-        self.transfer = Some(Transfer {
-            route: Some(Route::new(cx.now, index, &step.route)),
-            transferor: self.partner,
-            consultation,
-            began: cx.now,
-            step: step.clone(),
-            is_requested: false,
-            refer: None,
-            is_accepted: false,
-            is_success_reported: false,
-            is_failure_reported: false,
-            is_passed_on: false,
-        });
-        self.poll_transfer(cx);
-        true
-    }
-
-    pub(super) fn poll_transfer(&mut self, cx: &mut Context<'_>) {
-        let Some(transfer) = &self.transfer else { return };
-        let Some(route) = &transfer.route else { return self.conclude_transfer(cx) };
-        if !transfer.is_requested {
-            let has_consulted = transfer.consultation.is_none_or(|leg| {
-                self.legs[leg].phone.is_stable()
-                    && self.speaker_of(self.tone_at(cx, Endpoint::Leg(leg)), route.index).is_some()
-            });
-            if transfer.is_unreported()
-                || has_consulted && transfer.transferor.is_some_and(|leg| self.legs[leg].phone.is_stable())
-            {
-                self.request_transfer(cx, route.index);
-            }
-        } else if transfer.is_unreported() && route.features.has(Feature::Busy) {
-            let is_over = route.offered.is_some_and(|at| cx.now.since(at) > Duration::from_secs(1));
-            if is_over && transfer.is_accepted && cx.conditions.is_calm(cx.now) {
-                self.fail_transfer(cx, "the target is busy");
-            }
-        }
-    }
-
-    /// A transfer is done when the customer hears its target, or its target's flow.
-    pub(super) fn follow_transfer(&mut self, cx: &Context<'_>, heard: Option<Tone>) {
-        let Some(transfer) = self.transfer.as_ref().filter(|transfer| transfer.is_requested) else { return };
-        let Some(route) = &transfer.route else { return };
-        let is_released = |leg: usize| matches!(self.legs[leg].phone.ended, Some((_, Ending::Released)));
-        let is_in_flow = transfer.transferor.is_some()
-            && (route.stage().0 == Stage::Bot
-                || matches!(heard, Some(Tone::Menu(_) | Tone::Music))
-                || route.has_flow() && transfer.transferor.is_some_and(is_released));
-        if is_in_flow || self.speaker_of(heard, route.index).is_some() {
-            self.switch_route(cx);
-        }
-    }
-
-    /// The REFER or the order was accepted.
-    pub(super) fn accept_transfer(&mut self, cx: &mut Context<'_>) {
-        let Some(transfer) = &mut self.transfer else { return };
-        transfer.is_accepted = true;
-        match transfer.transferor {
-            None if self.partner.is_some() && transfer.route.is_some() => transfer.transferor = self.partner,
-            None => self.switch_route(cx),
-            // A transferor that leaves before a REFER has been passed on would end the call.
-            Some(leg)
-                if transfer.refer.is_some()
-                    && transfer.step.variant % 3 == 1
-                    && !cx.hosts.has(Feature::PassRefer) =>
-            {
-                self.hang_up(cx, leg)
-            }
-            Some(_) => {}
-        }
-    }
-
-    pub(super) fn handle_transfer_event(&mut self, cx: &mut Context<'_>, leg: usize, event: Event) {
-        if self.phase != Phase::Running {
-            return;
-        }
-        let Some(transfer) = &mut self.transfer else {
-            if matches!(event, Event::Notified { status: 200, .. }) && self.partner == Some(leg) {
-                self.verdict
-                    .fail(TRANSFER, format!("success is reported after a failure{}", self.circumstances(cx)));
-            }
-            return;
-        };
-        match event {
-            Event::Referred(cseq) => self.perform_passed_refer(cx, leg, cseq),
-            _ if transfer.transferor != Some(leg) => {}
-            Event::ReferResponse(..300, _) => self.accept_transfer(cx),
-            Event::ReferResponse(status, warning) => {
-                self.fail_transfer(cx, &format!("REFER gets {status} {warning}"))
-            }
-            Event::Notified { id, .. } if id.is_some() && id != transfer.refer => {
-                // A successor may repeat the result of this leg's earlier REFER.
-                if id < Some(crate::conversations::parties::FIRST_CSEQ)
-                    || id > transfer.refer && transfer.refer.is_some()
-                {
-                    self.verdict.fail(TRANSFER, "a NOTIFY names another REFER".to_owned());
-                }
-            }
-            Event::Notified { status: 200, .. } if transfer.is_passed_on => {
-                self.end(cx);
-                self.hang_up(cx, leg);
-            }
-            Event::Notified { status: 200, .. } => {
-                transfer.is_success_reported = true;
-                self.events.push("transferred");
-                if transfer.step.variant % 3 != 2 {
-                    self.hang_up(cx, leg);
-                }
-                self.switch_route(cx);
-            }
-            Event::Notified { status, .. } => {
-                transfer.is_failure_reported = true;
-                self.fail_transfer(cx, &format!("NOTIFY reports {status}"));
-            }
-            Event::Refused(..) => {}
-        }
-    }
-
-    /// The transferor returns to the customer. The failure needs a reason.
-    pub(super) fn fail_transfer(&mut self, cx: &mut Context<'_>, how: &str) {
-        let circumstances = self.circumstances(cx);
-        let Some(transfer) = self.transfer.take() else { return };
-        let found = format!(
-            "`{}` ({}) fails: {how}{circumstances}",
-            transfer.step.action.name(),
-            transfer.step.route
-        );
-        let Some(route) = &transfer.route else {
-            // An order that is repeated after its transfer can be refused.
-            let exception = if transfer.is_unreported() {
-                self.verdict.if_disturbed(transfer.began, Exception::Unavailable)
-            } else {
-                None
+/// Returns whether the transfer could be begun.
+pub(super) fn begin_transfer(
+    conversation: &mut Conversation,
+    cx: &mut Context<'_>,
+    step: &Step,
+    index: usize,
+) -> bool {
+    let is_able = match (step.action, conversation.partner) {
+        (Feature::ApiTransfer, Some(_)) => true,
+        (Feature::ApiTransfer, None) => {
+            let is_in_flow = |route: &Route| {
+                route.has_flow() && route.stage().0 < Stage::Ringing && route.stage().0 > Stage::Start
             };
-            return self.verdict.fail_unless(exception, TRANSFER, format!("{found}, although it is done"));
-        };
-        if route.features.has(Feature::Busy) && (route.offered.is_some() || transfer.is_passed_on) {
-            self.note(Feature::Busy);
-            self.note(transfer.step.action);
-            if !transfer.is_passed_on
-                && (transfer.is_failure_reported || self.verdict.disturbed_at < Some(transfer.began))
-            {
-                self.events.push("transfer-failed");
-            }
-        } else if !self.may_refuse_transfer(cx, &transfer, route) {
-            self.verdict.fail_unless(
-                self.verdict.if_disturbed(transfer.began, Exception::Unavailable),
+            conversation.route.as_ref().is_some_and(is_in_flow) && !step.route.has(Feature::Busy)
+        }
+        (_, partner) => partner.is_some_and(|partner| conversation.legs[partner].phone.device == Device::Pbx),
+    };
+    if !is_able
+        || conversation.transfer.is_some()
+        || !conversation.orders.is_ready()
+        || conversation.customer().is_none()
+    {
+        return false;
+    }
+    let mut consultation = None;
+    if step.action == Feature::Attended {
+        let from = conversation.number(Party::Staff, 0).to_string();
+        let to = Delivery::new(cx.hosts, conversation.script.id, index, &step.route).dialled().to_string();
+        consultation = Some(conversation.call(cx, Role::Consultation, Device::Pbx, [&from, &to], Vec::new()));
+    }
+    if let (Some(partner), true) =
+        (conversation.partner, step.action != Feature::ApiTransfer && step.variant < 6)
+    {
+        conversation.legs[partner].phone.change(Change::Hold);
+    }
+    conversation.transfer = Some(Transfer {
+        route: Some(Route::new(cx.now, index, &step.route)),
+        transferor: conversation.partner,
+        consultation,
+        began: cx.now,
+        step: step.clone(),
+        is_requested: false,
+        refer: None,
+        is_accepted: false,
+        is_success_reported: false,
+        is_failure_reported: false,
+        is_passed_on: false,
+    });
+    poll_transfer(conversation, cx);
+    true
+}
+
+pub(super) fn poll_transfer(conversation: &mut Conversation, cx: &mut Context<'_>) {
+    let Some(transfer) = &conversation.transfer else { return };
+    let Some(route) = &transfer.route else { return conclude_transfer(conversation, cx) };
+    if !transfer.is_requested {
+        let has_consulted = transfer.consultation.is_none_or(|leg| {
+            conversation.legs[leg].phone.is_stable()
+                && route::speaker_of(
+                    conversation,
+                    audio::tone_at(conversation, cx, Endpoint::Leg(leg)),
+                    route.index,
+                )
+                .is_some()
+        });
+        if transfer.is_unreported()
+            || has_consulted
+                && transfer.transferor.is_some_and(|leg| conversation.legs[leg].phone.is_stable())
+        {
+            request_transfer(conversation, cx, route.index);
+        }
+    } else if transfer.is_unreported() && route.features.has(Feature::Busy) {
+        let is_over = route.offered.is_some_and(|at| cx.now.since(at) > Duration::from_secs(1));
+        if is_over && transfer.is_accepted && cx.conditions.is_calm(cx.now) {
+            fail_transfer(conversation, cx, "the target is busy");
+        }
+    }
+}
+
+/// A transfer is done when the customer hears its target, or its target's flow.
+pub(super) fn follow_transfer(conversation: &mut Conversation, cx: &Context<'_>, heard: Option<Tone>) {
+    let Some(transfer) = conversation.transfer.as_ref().filter(|transfer| transfer.is_requested) else {
+        return;
+    };
+    let Some(route) = &transfer.route else { return };
+    let is_released = |leg: usize| matches!(conversation.legs[leg].phone.ended, Some((_, Ending::Released)));
+    let is_in_flow = transfer.transferor.is_some()
+        && (route.stage().0 == Stage::Bot
+            || matches!(heard, Some(Tone::Menu(_) | Tone::Music))
+            || route.has_flow() && transfer.transferor.is_some_and(is_released));
+    if is_in_flow || route::speaker_of(conversation, heard, route.index).is_some() {
+        switch_route(conversation, cx);
+    }
+}
+
+/// The REFER or the order was accepted.
+pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<'_>) {
+    let Some(transfer) = &mut conversation.transfer else { return };
+    transfer.is_accepted = true;
+    match transfer.transferor {
+        None if conversation.partner.is_some() && transfer.route.is_some() => {
+            transfer.transferor = conversation.partner
+        }
+        None => switch_route(conversation, cx),
+        // A transferor that leaves before a REFER has been passed on would end the call.
+        Some(leg)
+            if transfer.refer.is_some()
+                && transfer.step.variant % 3 == 1
+                && !cx.hosts.has(Feature::PassRefer) =>
+        {
+            conversation.hang_up(cx, leg)
+        }
+        Some(_) => {}
+    }
+}
+
+pub(super) fn handle_transfer_event(
+    conversation: &mut Conversation,
+    cx: &mut Context<'_>,
+    leg: usize,
+    event: Event,
+) {
+    if conversation.phase != Phase::Running {
+        return;
+    }
+    let Some(transfer) = &mut conversation.transfer else {
+        if matches!(event, Event::Notified { status: 200, .. }) && conversation.partner == Some(leg) {
+            conversation.verdict.fail(
                 TRANSFER,
-                found,
+                format!("success is reported after a failure{}", conversation.circumstances(cx)),
             );
         }
-        if let Some(leg) = transfer.consultation {
-            self.hang_up(cx, leg);
+        return;
+    };
+    match event {
+        Event::Referred(cseq) => perform_passed_refer(conversation, cx, leg, cseq),
+        _ if transfer.transferor != Some(leg) => {}
+        Event::ReferResponse(..300, _) => accept_transfer(conversation, cx),
+        Event::ReferResponse(status, warning) => {
+            fail_transfer(conversation, cx, &format!("REFER gets {status} {warning}"))
         }
-        match transfer.transferor {
-            Some(leg) if self.legs[leg].phone.is_live() => self.legs[leg].resume_at = Some(cx.now),
-            Some(_) => self.end(cx),
-            None => {}
-        }
-    }
-
-    /// Whether a rule of the manual refuses a transfer.
-    fn may_refuse_transfer(&self, cx: &Context<'_>, transfer: &Transfer, route: &Route) -> bool {
-        let action = transfer.step.action;
-        let needs_channel = action == Feature::Attended
-            || action != Feature::Replaces && !route.features.has(Feature::External);
-        let is_joined = self.is_transferred || self.has(Feature::Placed);
-        cx.may_refuse(transfer.began)
-            || self.orders.has_ended_call
-            || cx.hosts.has(Feature::OneChannel) && (needs_channel || is_joined)
-            || action == Feature::Attended && self.orders.may_be_paused() && is_joined
-            // A flow that is calling a target takes no order.
-            || transfer.transferor.is_none() && self.route.as_ref().is_none_or(|route| route.offered.is_some())
-    }
-
-    fn request_transfer(&mut self, cx: &mut Context<'_>, index: usize) {
-        let transfer = self.transfer.as_mut().expect("it has begun");
-        transfer.is_requested = true;
-        let delivery = Delivery::new(cx.hosts, self.script.id, index, &transfer.step.route);
-        let replaces = |leg: usize| cx.devices[Device::Pbx].dialogs[self.legs[leg].phone.dialog].replaces();
-        match (transfer.step.action, transfer.transferor) {
-            (Feature::Replaces, Some(transferor)) => {
-                let fields = vec![format!("Replaces: {}", replaces(transferor))];
-                let [from, to] = [self.number(Party::Staff, index), self.number(Party::Customer, 0)]
-                    .map(|number| number.to_string());
-                self.call(cx, Role::Staff(index), Device::Pbx, [&from, &to], fields);
-            }
-            (Feature::Blind | Feature::Attended, Some(transferor)) => {
-                let escape = |text: String| text.replace('@', "%40").replace(';', "%3B").replace('=', "%3D");
-                let header = transfer.consultation.map(|leg| format!("?Replaces={}", escape(replaces(leg))));
-                let field =
-                    format!("Refer-To: <sip:{}@{DOMAIN}{}>", delivery.dialled(), header.unwrap_or_default());
-                transfer.refer = Some(self.legs[transferor].phone.send(
-                    &mut cx.devices[Device::Pbx],
-                    "REFER",
-                    &[&field],
-                    "",
-                ));
-            }
-            _ => {
-                // Within a flow, a tenant may name only the flows of the number that was called.
-                let needs_number = transfer.transferor.is_none() && cx.operator.token.is_some();
-                let body = json!({ "to": if needs_number { delivery.dialled().to_string() } else { delivery.target() } });
-                self.order(cx, Order::Transfer, "transfer", &body);
+        Event::Notified { id, .. } if id.is_some() && id != transfer.refer => {
+            // A successor may repeat the result of this leg's earlier REFER.
+            if id < Some(crate::conversations::parties::FIRST_CSEQ)
+                || id > transfer.refer && transfer.refer.is_some()
+            {
+                conversation.verdict.fail(TRANSFER, "a NOTIFY names another REFER".to_owned());
             }
         }
-    }
-
-    /// The customer reports the result of a call that it makes elsewhere (RFC 3515 §2.4.4).
-    fn perform_passed_refer(&mut self, cx: &mut Context<'_>, leg: usize, cseq: u32) {
-        let transfer = self.transfer.as_mut().expect("it has begun");
-        if std::mem::replace(&mut transfer.is_passed_on, true) {
-            self.verdict.fail(TRANSFER, "the customer gets two REFERs".to_owned());
+        Event::Notified { status: 200, .. } if transfer.is_passed_on => {
+            conversation.end(cx);
+            conversation.hang_up(cx, leg);
         }
-        let result = if transfer.step.route.has(Feature::Busy) {
-            "SIP/2.0 486 Busy Here\r\n"
+        Event::Notified { status: 200, .. } => {
+            transfer.is_success_reported = true;
+            conversation.events.push("transferred");
+            if transfer.step.variant % 3 != 2 {
+                conversation.hang_up(cx, leg);
+            }
+            switch_route(conversation, cx);
+        }
+        Event::Notified { status, .. } => {
+            transfer.is_failure_reported = true;
+            fail_transfer(conversation, cx, &format!("NOTIFY reports {status}"));
+        }
+        Event::Refused(..) => {}
+    }
+}
+
+/// The transferor returns to the customer. The failure needs a reason.
+pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, how: &str) {
+    let circumstances = conversation.circumstances(cx);
+    let Some(transfer) = conversation.transfer.take() else { return };
+    let found =
+        format!("`{}` ({}) fails: {how}{circumstances}", transfer.step.action.name(), transfer.step.route);
+    let Some(route) = &transfer.route else {
+        // An order that is repeated after its transfer can be refused.
+        let exception = if transfer.is_unreported() {
+            conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable)
         } else {
-            "SIP/2.0 200 OK\r\n"
+            None
         };
-        let event = format!("Event: refer;id={cseq}");
-        let fields =
-            [&event, "Subscription-State: terminated;reason=noresource", "Content-Type: message/sipfrag"];
-        let phone = &self.legs[leg].phone;
-        phone.send(&mut cx.devices[phone.device], "NOTIFY", &fields, result);
-        self.verdict.features.0.extend([Feature::PassRefer, transfer.step.action]);
-    }
-
-    /// The transfer's route becomes the call's.
-    fn switch_route(&mut self, cx: &Context<'_>) {
-        let transfer = self.transfer.as_mut().expect("it has begun");
-        let Some(mut route) = transfer.route.take() else { return };
-        if transfer.transferor.is_some() {
-            self.is_transferred = true;
-        } else {
-            route.follows_flow = true;
-            self.is_redirected_by_order = true;
-            route.began = cx.now;
+        return conversation.verdict.fail_unless(
+            exception,
+            TRANSFER,
+            format!("{found}, although it is done"),
+        );
+    };
+    if route.features.has(Feature::Busy) && (route.offered.is_some() || transfer.is_passed_on) {
+        conversation.note(Feature::Busy);
+        conversation.note(transfer.step.action);
+        if !transfer.is_passed_on
+            && (transfer.is_failure_reported || conversation.verdict.disturbed_at < Some(transfer.began))
+        {
+            conversation.events.push("transfer-failed");
         }
-        self.verdict.features.0.insert(transfer.step.action);
-        self.route = Some(route);
-        self.partner = None;
+    } else if !may_refuse_transfer(conversation, cx, &transfer, route) {
+        conversation.verdict.fail_unless(
+            conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable),
+            TRANSFER,
+            found,
+        );
     }
-
-    /// A transfer that is done is over once its transferor's leg has ended.
-    fn conclude_transfer(&mut self, cx: &Context<'_>) {
-        let has_left =
-            |transfer: &mut Transfer| transfer.transferor.is_none_or(|leg| !self.legs[leg].phone.is_live());
-        let Some(transfer) = self.transfer.take_if(has_left) else { return };
-        let has_waited = transfer
-            .transferor
-            .is_some_and(|leg| matches!(self.legs[leg].phone.ended, Some((_, Ending::Released))));
-        if transfer.refer.is_some() && has_waited && !transfer.is_success_reported {
-            let found = format!("it is done, and no result was reported{}", self.circumstances(cx));
-            self.verdict.fail_unless(self.lost_message(cx), TRANSFER, found);
+    if let Some(leg) = transfer.consultation {
+        conversation.hang_up(cx, leg);
+    }
+    match transfer.transferor {
+        Some(leg) if conversation.legs[leg].phone.is_live() => {
+            conversation.legs[leg].resume_at = Some(cx.now)
         }
+        Some(_) => conversation.end(cx),
+        None => {}
+    }
+}
+
+/// Whether a rule of the manual refuses a transfer.
+fn may_refuse_transfer(
+    conversation: &Conversation,
+    cx: &Context<'_>,
+    transfer: &Transfer,
+    route: &Route,
+) -> bool {
+    let action = transfer.step.action;
+    let needs_channel =
+        action == Feature::Attended || action != Feature::Replaces && !route.features.has(Feature::External);
+    let is_joined = conversation.is_transferred || conversation.has(Feature::Placed);
+    cx.may_refuse(transfer.began)
+            || conversation.orders.has_ended_call
+            || cx.hosts.has(Feature::OneChannel) && (needs_channel || is_joined)
+            || action == Feature::Attended && conversation.orders.may_be_paused() && is_joined
+            // A flow that is calling a target takes no order.
+            || transfer.transferor.is_none() && conversation.route.as_ref().is_none_or(|route| route.offered.is_some())
+}
+
+fn request_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, index: usize) {
+    let transfer = conversation.transfer.as_mut().expect("it has begun");
+    transfer.is_requested = true;
+    let delivery = Delivery::new(cx.hosts, conversation.script.id, index, &transfer.step.route);
+    let replaces =
+        |leg: usize| cx.devices[Device::Pbx].dialogs[conversation.legs[leg].phone.dialog].replaces();
+    match (transfer.step.action, transfer.transferor) {
+        (Feature::Replaces, Some(transferor)) => {
+            let fields = vec![format!("Replaces: {}", replaces(transferor))];
+            let [from, to] =
+                [conversation.number(Party::Staff, index), conversation.number(Party::Customer, 0)]
+                    .map(|number| number.to_string());
+            conversation.call(cx, Role::Staff(index), Device::Pbx, [&from, &to], fields);
+        }
+        (Feature::Blind | Feature::Attended, Some(transferor)) => {
+            let escape = |text: String| text.replace('@', "%40").replace(';', "%3B").replace('=', "%3D");
+            let header = transfer.consultation.map(|leg| format!("?Replaces={}", escape(replaces(leg))));
+            let field =
+                format!("Refer-To: <sip:{}@{DOMAIN}{}>", delivery.dialled(), header.unwrap_or_default());
+            transfer.refer = Some(conversation.legs[transferor].phone.send(
+                &mut cx.devices[Device::Pbx],
+                "REFER",
+                &[&field],
+                "",
+            ));
+        }
+        _ => {
+            // Within a flow, a tenant may name only the flows of the number that was called.
+            let needs_number = transfer.transferor.is_none() && cx.operator.token.is_some();
+            let body = json!({ "to": if needs_number { delivery.dialled().to_string() } else { delivery.target() } });
+            orders::post_order(conversation, cx, Order::Transfer, "transfer", &body);
+        }
+    }
+}
+
+/// The customer reports the result of a call that it makes elsewhere (RFC 3515 §2.4.4).
+fn perform_passed_refer(conversation: &mut Conversation, cx: &mut Context<'_>, leg: usize, cseq: u32) {
+    let transfer = conversation.transfer.as_mut().expect("it has begun");
+    if std::mem::replace(&mut transfer.is_passed_on, true) {
+        conversation.verdict.fail(TRANSFER, "the customer gets two REFERs".to_owned());
+    }
+    let result = if transfer.step.route.has(Feature::Busy) {
+        "SIP/2.0 486 Busy Here\r\n"
+    } else {
+        "SIP/2.0 200 OK\r\n"
+    };
+    let event = format!("Event: refer;id={cseq}");
+    let fields =
+        [&event, "Subscription-State: terminated;reason=noresource", "Content-Type: message/sipfrag"];
+    let phone = &conversation.legs[leg].phone;
+    phone.send(&mut cx.devices[phone.device], "NOTIFY", &fields, result);
+    conversation.verdict.features.0.extend([Feature::PassRefer, transfer.step.action]);
+}
+
+/// The transfer's route becomes the call's.
+fn switch_route(conversation: &mut Conversation, cx: &Context<'_>) {
+    let transfer = conversation.transfer.as_mut().expect("it has begun");
+    let Some(mut route) = transfer.route.take() else { return };
+    if transfer.transferor.is_some() {
+        conversation.is_transferred = true;
+    } else {
+        route.follows_flow = true;
+        conversation.is_redirected_by_order = true;
+        route.began = cx.now;
+    }
+    conversation.verdict.features.0.insert(transfer.step.action);
+    conversation.route = Some(route);
+    conversation.partner = None;
+}
+
+/// A transfer that is done is over once its transferor's leg has ended.
+fn conclude_transfer(conversation: &mut Conversation, cx: &Context<'_>) {
+    let has_left = |transfer: &mut Transfer| {
+        transfer.transferor.is_none_or(|leg| !conversation.legs[leg].phone.is_live())
+    };
+    let Some(transfer) = conversation.transfer.take_if(has_left) else { return };
+    let has_waited = transfer
+        .transferor
+        .is_some_and(|leg| matches!(conversation.legs[leg].phone.ended, Some((_, Ending::Released))));
+    if transfer.refer.is_some() && has_waited && !transfer.is_success_reported {
+        let found = format!("it is done, and no result was reported{}", conversation.circumstances(cx));
+        conversation.verdict.fail_unless(conversation.lost_message(cx), TRANSFER, found);
     }
 }

@@ -58,7 +58,7 @@ pub(crate) enum Ending {
     /// Its first INVITE got this status and Warning.
     Refused(u16, String),
     /// A request got 481 or 408.
-    Unknown,
+    Unknown(u16),
     /// This did not arrive.
     TimedOut(&'static str),
 }
@@ -334,7 +334,7 @@ impl Phone {
                 self.calling = None;
                 self.end(now, agent, Ending::Refused(status, warning));
             }
-            ("INVITE" | "UPDATE" | "OPTIONS", 408 | 481) => self.end(now, agent, Ending::Unknown),
+            ("INVITE" | "UPDATE" | "OPTIONS", 408 | 481) => self.end(now, agent, Ending::Unknown(status)),
             ("INVITE" | "UPDATE", _) if (method == "UPDATE") == (self.wanted() == Some(Change::Refresh)) => {
                 self.complete_change(now, agent, status);
             }
