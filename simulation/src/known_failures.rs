@@ -225,8 +225,8 @@ pub const ALL: &[KnownFailure] = &[
         name: "reinvite-unanswered-after-takeover",
         plans: &["reinvite-unanswered-after-takeover"],
         invariant: "I-8",
-        texts: &["ends with TimedOut(\"final response\")"],
-        circumstances: &["cluster-changed"],
+        texts: &["ends with TimedOut(\"final response\")|ends with TimedOut(\"ACK\")"],
+        circumstances: &["cluster-changed", "request-interrupted"],
         faults: &[],
     },
     KnownFailure {

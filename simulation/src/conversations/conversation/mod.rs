@@ -251,6 +251,7 @@ impl Conversation {
         }
         let exception = match overdue.clause {
             ENDS => self.lost_message(cx),
+            REQUESTS if self.has_interrupted_request() => self.lost_message(cx),
             _ => None,
         };
         let found = format!("{}{}", overdue.text, self.circumstances(cx));
@@ -259,6 +260,14 @@ impl Conversation {
             self.verdict.exceptions.insert(Exception::CutShort);
         }
         self.abandon(cx);
+    }
+
+    /// Whether a re-INVITE or UPDATE has been without a final response since a fault.
+    fn has_interrupted_request(&self) -> bool {
+        self.legs
+            .iter()
+            .filter_map(|leg| leg.phone.requested)
+            .any(|sent| self.verdict.disturbed_at >= Some(sent))
     }
 
     fn expected_changes(&self) -> impl Iterator<Item = Expectation> {
@@ -281,6 +290,7 @@ impl Conversation {
             || self.has(Feature::Placed)
             || node_at(registrar).is_some();
         let words = [
+            (self.has_interrupted_request(), "request-interrupted"),
             (
                 self.legs.iter().any(|leg| cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp),
                 "tcp-or-tls",

@@ -36,7 +36,7 @@ pub(crate) struct Phone {
     calling: Option<bool>,
     wanted: VecDeque<Change>,
     /// Since when the first of those has been requested.
-    requested: Option<Instant>,
+    pub requested: Option<Instant>,
     retry_at: Instant,
     refresh_at: Option<Instant>,
     /// The CSeq of the INVITE whose ACK it waits for.
