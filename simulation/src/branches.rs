@@ -163,6 +163,7 @@ fn name(command: &Command, phase: &str) -> String {
         Change::Ivr(_) => "flow",
         Change::Tagged(_) => "tagged",
         Change::Identified(_) => "identified",
+        Change::Reinvite(_) => "reinvite",
         Change::Moved(..) => "moved",
         Change::Latched(..) => "latched",
         Change::Warned(_) => "warned",

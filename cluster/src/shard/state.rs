@@ -312,6 +312,7 @@ fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
         | Change::Mark(_)
         | Change::Tagged(_)
         | Change::Identified(_)
+        | Change::Reinvite(_)
         | Change::Moved(..)
         | Change::Latched(..)
         | Change::Transfers(_)

@@ -90,6 +90,8 @@ gates! {
     FOURTH {
         /// Whether legs can have a `Rating`, and those without a price raise an alert.
         has_ratings,
+        /// Whether `Change::Reinvite` can be proposed.
+        records_reinvites,
         /// Whether a queue's `max_length` is enforced.
         limits_queues,
         /// Whether the CDR of a forwarded leg starts no later than its answer and its end, whatever the clocks were.

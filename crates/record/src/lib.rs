@@ -586,6 +586,20 @@ pub struct End {
     pub events: Vec<String>,
 }
 
+/// A re-INVITE whose sender may have received our 100, and so does not retransmit it.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub struct PendingInvite {
+    /// The leg on which it arrived.
+    #[serde(index = 1)]
+    pub side: Side,
+    /// The flow on which it arrived.
+    #[serde(index = 2)]
+    pub flow: Flow,
+    /// The request.
+    #[serde(index = 3)]
+    pub request: Bytes,
+}
+
 /// A change to an admitted call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Change {
@@ -629,6 +643,8 @@ pub enum Change {
     Identified(Box<Identified>),
     /// The state of the call's recordings, listeners and orders. Since version 14.
     Services(Box<ServiceRecord>),
+    /// A re-INVITE is being passed on; `None` once it is complete. Since version 15.
+    Reinvite(Option<Box<PendingInvite>>),
 }
 
 impl Change {
@@ -665,6 +681,7 @@ impl CallCommand {
                 Change::Transfers(_) | Change::Replace(_) | Change::Proof(_) => true,
                 Change::Progress(progress) => progress.rseq.is_some(),
                 Change::Acked(sdp) => sdp.is_some(),
+                Change::Reinvite(pending) => pending.is_some(),
                 Change::Moved(..)
                 | Change::Latched(..)
                 | Change::Warned(_)

@@ -16,7 +16,8 @@ use trunk::{Forwarded, Name, Party, Plan, Redirected, Slot, Target};
 use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
-    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, IvrState, LegState, Mark, Progress, Side, Update,
+    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, IvrState, LegState, Mark, PendingInvite,
+    Progress, Side, Update,
 };
 
 /// The phase of a call.
@@ -140,6 +141,9 @@ pub struct CallRecord {
     /// Its recordings, listeners and orders.
     #[serde(index = 17, skip_serializing_if = "Option::is_none")]
     pub services: Option<Box<ServiceRecord>>,
+    /// The re-INVITE that is being passed from one leg to the other.
+    #[serde(index = 18, skip_serializing_if = "Option::is_none")]
+    pub reinvite: Option<Box<PendingInvite>>,
 }
 
 impl CallRecord {
@@ -169,6 +173,7 @@ impl CallRecord {
             transfers: None,
             replaced_call_id: None,
             services: None,
+            reinvite: None,
             admit,
         };
         record.start_attempt(target, record.admit.started_at);
@@ -237,6 +242,7 @@ impl CallRecord {
             Change::Warned(warning) => Arc::make_mut(&mut self.admit).facts.warnings.push(warning.clone()),
             Change::Transfers(transfers) => self.transfers = Some(transfers.clone()),
             Change::Replace(replacement) => self.take_replacement(replacement, at),
+            Change::Reinvite(pending) => self.reinvite.clone_from(pending),
             Change::Proof(_) => {}
             Change::Identified(identified) => identified.apply(Arc::make_mut(&mut self.admit)),
             Change::Moved(side, remote) => {

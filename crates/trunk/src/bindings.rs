@@ -131,6 +131,11 @@ pub trait Bindings: Debug + Send + Sync {
         true
     }
 
+    /// Whether every node can read the record of a pending re-INVITE.
+    fn records_reinvites(&self) -> bool {
+        true
+    }
+
     /// Whether it is recorded when a peer moves: every node can read that.
     fn records_moves(&self) -> bool {
         true

@@ -39,3 +39,17 @@ fn a_caller_changes_its_session_and_is_connected_after_a_takeover() {
     agent.responds(200).receives("ACK").talks_with(caller).hangs_up_on(caller);
     ladder.all_is_over_and_recorded(1);
 }
+
+#[test]
+fn an_ack_that_arrives_while_a_target_rings_completes_its_reinvite() {
+    let ladder = Ladder::new(2, RESOURCES);
+    let agent = ladder.udp("192.0.2.2");
+    let caller = ladder.udp("198.51.100.1").calls("+31201234567").receives(200).sends("ACK");
+    caller.request("INVITE").audio("0 101").send().receives(200).sends_event(1);
+    let agent = agent.is_called();
+    caller.sends("ACK").receives_nothing(1);
+    agent.responds(200).receives("ACK");
+
+    agent.request("INVITE").media("m=audio PORT RTP/AVP 0\na=sendonly").send();
+    caller.receives("INVITE").with("a=sendonly").answers(agent);
+}

@@ -21,6 +21,7 @@ mod prepaid;
 mod providers;
 mod quality;
 mod recorded_codecs;
+mod reinvites;
 mod reserves;
 mod slow_hook;
 mod suspension;

@@ -386,7 +386,9 @@ impl Identity {
             return Some(flow);
         }
         let local = self.context.address(flow.transport, flow.remote)?;
-        Some(Flow { local, connection: 0, ..flow })
+        // The connection of a registration is found from any home.
+        let connection = if flow.connection == Flow::CAME { Flow::CAME } else { 0 };
+        Some(Flow { local, connection, ..flow })
     }
 
     /// Whether a flow leaves from an address that a hook is still moving to this machine.

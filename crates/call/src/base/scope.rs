@@ -57,6 +57,8 @@ pub(crate) enum Waiting {
     DelayedAck(Bytes),
     /// An exchange, by its number, goes on.
     Exchange(u32),
+    /// The re-INVITE of an exchange gets its 100.
+    Reinvite(u32),
     /// CSeqs of a side.
     Advance(Side, u32),
     /// The SDP to send to the peers from a new home; the caller's 200 is then resent.

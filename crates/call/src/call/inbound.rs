@@ -20,6 +20,7 @@ use crate::dialogs::message::reason_lines;
 use crate::setup::early::Ringing;
 use crate::wire::challenge::AccountAt;
 use crate::wire::description::{described, description};
+use crate::wire::next_hop;
 use crate::wire::reject::Answer;
 use crate::wire::route;
 use crate::wire::voucher::VOUCHER;
@@ -68,6 +69,9 @@ impl Call {
                 .hold(&mut self.cx, message, flow)
                 .into_iter()
                 .for_each(|it| self.receive(it, flow));
+        }
+        if let Some(side) = side {
+            self.follow_connection(side, flow);
         }
         let key = self.cx.transaction_key(&view);
         if !self.dialogs.is_repeated(&mut self.cx, key) {
@@ -135,7 +139,7 @@ impl Call {
         }
     }
 
-    /// A 2xx to an INVITE whose transaction is gone. The callee's gets its ACK again; that of another fork, or of an
+    /// A 2xx to an INVITE whose transaction is gone. A leg's gets its ACK again; that of another fork, or of an
     /// attempt that was given up, gets ACK and BYE.
     fn answered_again(
         &mut self,
@@ -155,6 +159,8 @@ impl Call {
         }
         if is_the_callees {
             dialogs.acknowledge_again(cx, media, cseq, flow);
+        } else if let Some(leg) = dialogs.legs().owner_of(ok) {
+            leg.send_ack(cx, leg.flow(), cseq, &[]);
         } else if !cx.awaits_confirm() && (0..cx.attempts()).any(|number| cx.attempt_branch(number) == branch)
         {
             dialogs.dismiss(cx, media, None, ok, flow);
@@ -220,6 +226,7 @@ impl Call {
         let side = view.to_tag().ok().flatten().and_then(route::call_of_tag).map(|(_, side)| side);
         // An unknown source gets no response, even if it has the right tags.
         let Some(side) = side.filter(|side| self.may_ask(*side, flow)) else { return };
+        self.follow_connection(side, flow);
         let is_bye = view.method() == Some(Method::Bye);
         if side == Side::Ingress && self.dialogs.legs().is_parked() {
             if !is_bye {
@@ -231,7 +238,6 @@ impl Call {
                 it.unpark();
             }
         }
-        self.follow_connection(side, flow);
         let key = self.cx.transaction_key(&view);
         if self.dialogs.is_repeated(&mut self.cx, key) {
             return;
@@ -300,12 +306,9 @@ impl Call {
         })
     }
 
-    /// A peer that sends on a new connection has lost the old one, even if we have not noticed. Our requests use the
-    /// new connection from now on (OpenSIPS/opensips#3903).
     fn follow_connection(&mut self, side: Side, flow: Flow) {
-        let key = |it: &Flow| (it.transport, it.local, it.remote.ip());
-        if let Some(it) = self.flow_mut(side).filter(|known| key(known) == key(&flow)) {
-            it.connection = flow.connection;
+        if let Some(known) = self.flow_mut(side) {
+            next_hop::follow_connection(known, flow);
         }
     }
 

@@ -24,7 +24,7 @@ use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::deferred::Deferred;
 use crate::dialogs::exchange::Kind;
 use crate::dialogs::message::Verdict;
-use crate::dialogs::request_order;
+use crate::dialogs::{pending_invite, request_order};
 use crate::flow::application::{Application, Next, Runner};
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
@@ -331,6 +331,7 @@ impl Call {
             Waiting::Confirm => self.confirmed(),
             Waiting::DelayedAck(sdp) => self.answer_recorded(&sdp),
             Waiting::Exchange(number) => self.exchange_recorded(number),
+            Waiting::Reinvite(number) => pending_invite::recorded(&mut self.dialogs, &mut self.cx, number),
             Waiting::Advance(side, to) => self.dialogs.advanced(&mut self.cx, &mut self.media, side, to),
             Waiting::Ports => self.receive_held(),
             Waiting::Mark(mark) => self.media.mark_recorded(&mut self.cx, mark),

@@ -17,9 +17,9 @@ use crate::base::scope::CallTimer;
 use crate::base::scope::{OkAgain, Scope, Stage, Waiting};
 use crate::base::sides::Sides;
 use crate::call::Call;
-use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::message::Verdict;
+use crate::dialogs::{Dialogs, pending_invite};
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
@@ -178,6 +178,9 @@ impl Call {
         let last_alive = confirm.answered_at.0.saturating_add(i64::try_from(lasted.as_millis()).unwrap_or(0));
         dialogs.check_liveness(cx, WallTime(last_alive), strays);
         dialogs.follow_bindings(cx, media, true);
+        if let Some(pending) = &record.reinvite {
+            pending_invite::resume(dialogs, cx, media, pending, &confirm.leg(pending.side).local_sdp);
+        }
         if let Some(wait) = cx.context().bindings.awaits_address() {
             cx.set_timer(CallTimer::Fallback, wait);
         }

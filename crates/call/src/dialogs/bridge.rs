@@ -12,11 +12,12 @@ use transaction::{ClientInput, Output as Tx, ServerInput};
 use crate::base::hangup::Hangup;
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
-use crate::dialogs::connected;
 use crate::dialogs::exchange::{Asked, Client, Exchange, Fired, Incoming, Kind, Reply, Response, Sent, Step};
 use crate::dialogs::invite::start_cancel;
+use crate::dialogs::leg::Role;
 use crate::dialogs::message::{Request, reason_lines, sdp_body};
 use crate::dialogs::{Dialogs, Queued};
+use crate::dialogs::{connected, pending_invite};
 use crate::media::Media;
 use crate::media::security::Said;
 use crate::wire::challenge::AccountAt;
@@ -94,7 +95,7 @@ impl Dialogs {
     }
 
     /// Whether a re-INVITE or UPDATE changes nothing: a session refresh, answered here (RFC 4028 §7.4, §9).
-    fn is_refresh(&self, media: &Media, side: Side, request: &Message<'_>) -> bool {
+    pub(super) fn is_refresh(&self, media: &Media, side: Side, request: &Message<'_>) -> bool {
         let Some(known) = media.described(side).map(|it| &it.theirs) else { return false };
         let Some(body) = description(request) else { return request.method() == Some(Method::Update) };
         let is_internal = self.legs.get(side).is_some_and(|leg| leg.flow.is_internal());
@@ -140,7 +141,7 @@ impl Dialogs {
             _ => Ok(request.bytes().slice_ref(view.body())),
         };
         if method == Method::Invite && body.is_ok() {
-            self.exchanges.respond_trying(cx.now(), index);
+            pending_invite::propose(self, cx, index);
         }
         match body {
             Ok(body) => self.forward(cx, index, (far, &view), &body),
@@ -360,7 +361,7 @@ impl Dialogs {
     }
 
     /// Sends the requester of a committed exchange its 2xx, with the status and headers of the far side's if there is one.
-    fn respond_ok(&mut self, cx: &mut Scope, index: usize, far: Option<&Message<'_>>) {
+    pub(super) fn respond_ok(&mut self, cx: &mut Scope, index: usize, far: Option<&Message<'_>>) {
         let Some(Exchange { asked: Some(asked), answer, .. }) = self.exchanges.get(index) else { return };
         let (body, mut extra) = (answer.clone(), Vec::new());
         if let Some(dialog) = self.dialog(asked.side) {
@@ -405,8 +406,11 @@ impl Dialogs {
         };
         let (index, draw) =
             (self.exchanges.iter().position(|it| it.asked.as_deref().is_some_and(is_its))?, cx.draw());
-        // The dialog rejects a stray ACK without changing state.
-        let _ = self.dialog_mut(side).map(|dialog| dialog.receive_request(&ack, !answer.is_empty(), draw));
+        // By its role: a flow may have begun to dial since the 2xx, which takes the caller out of the bridge.
+        if let Some(leg) = self.legs.with_role_mut(Role::of(side)) {
+            // The dialog rejects a stray ACK without changing state.
+            let _ = leg.dialog.receive_request(&ack, !answer.is_empty(), draw);
+        }
         let Exchange { asked: Some(asked), sent, step, .. } = self.exchanges.get_mut(index)? else {
             return None;
         };

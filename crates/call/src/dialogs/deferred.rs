@@ -68,7 +68,7 @@ fn is_early(cx: &Scope, request: &Incoming, dialogs: &Dialogs) -> bool {
     let is_finishing = |exchange: &Exchange| {
         let is_committing = !matches!(exchange.step, Step::Open);
         let far = exchange.asked.as_ref().filter(|asked| asked.side != side);
-        let awaits_ack = far.and_then(|asked| asked.ok.as_ref()).is_some_and(|ok| !ok.is_terminated());
+        let awaits_ack = far.is_some() && exchange.awaits_ack();
         awaits_ack
             || (is_committing
                 && (far.is_some() || exchange.sent.as_ref().is_some_and(|sent| sent.side == side)))

@@ -112,6 +112,8 @@ pub(crate) struct Exchange {
     pub(super) step: Step,
     /// The SDP for the 2xx to the requester.
     pub(super) answer: Bytes,
+    /// Whether a previous owner has received the request. That one may have received its ACK too.
+    pub(super) is_inherited: bool,
 }
 
 /// The step of an exchange that is being committed.
@@ -301,6 +303,11 @@ impl Exchange {
         server.into_iter().chain(ok).chain(client).chain(again).min()
     }
 
+    /// Whether our 2xx to a re-INVITE is being retransmitted.
+    pub fn awaits_ack(&self) -> bool {
+        self.asked.as_ref().and_then(|asked| asked.ok.as_ref()).is_some_and(|ok| !ok.is_terminated())
+    }
+
     /// Whether the requester still waits for a final response.
     pub fn is_unanswered(&self) -> bool {
         self.asked.as_ref().is_some_and(|asked| asked.last.is_none())
@@ -359,7 +366,7 @@ impl Exchanges {
     fn push(&mut self, kind: Kind, asked: Option<Box<Asked>>, sent: Option<Sent>) {
         self.opened += 1;
         let (number, step, answer) = (self.opened, Step::Open, Bytes::new());
-        self.all.push(Exchange { number, kind, asked, sent, step, answer });
+        self.all.push(Exchange { number, kind, asked, sent, step, answer, is_inherited: false });
     }
 
     /// Sends 100 to a re-INVITE, to stop retransmissions while the far side's response is pending.
@@ -505,7 +512,8 @@ impl Exchanges {
                         cx.send(cx.way_back(*side, &request.view(), *flow), bytes);
                     }
                 }
-                fired.unacknowledged |= ok.as_mut().is_some_and(|ok| pump_ok(cx, ok, *side, request, *flow));
+                let has_timed_out = ok.as_mut().is_some_and(|ok| pump_ok(cx, ok, *side, request, *flow));
+                fired.unacknowledged |= has_timed_out && !exchange.is_inherited;
             }
             let Some(sent) = exchange.sent.as_mut() else { continue };
             while let Some(output) = sent.client.poll_output() {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use dialog::Dialog;
 use machine::Instant;
 use record::{Flow, LegState, Side};
-use sip::Uri;
+use sip::{Message, Uri};
 use trunk::Hop;
 
 use crate::base::identity::Identity;
@@ -18,7 +18,7 @@ use crate::base::sides::Sides;
 use crate::dialogs::exchange::Sent;
 use crate::dialogs::message::Request;
 use crate::media::Described;
-use crate::wire::next_hop::{Aim, aim};
+use crate::wire::next_hop::{Aim, aim, follow_connection};
 
 /// The number of a leg in its call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,6 +125,11 @@ impl Leg {
 
     pub const fn flow(&self) -> Flow {
         self.flow
+    }
+
+    /// Sends further requests over the connection on which the peer has sent one.
+    pub fn follow_connection(&mut self, received: Flow) {
+        follow_connection(&mut self.flow, received);
     }
 
     /// The state to commit. The session deadline is stored as time remaining, since a new owner has another clock.
@@ -265,6 +270,11 @@ impl Legs {
 
     pub fn by_id_mut(&mut self, id: LegId) -> Option<&mut Leg> {
         self.list.iter_mut().find(|leg| leg.id == id)
+    }
+
+    /// The leg to whose dialog a message belongs, whether or not it is bridged.
+    pub fn owner_of(&self, message: &Message<'_>) -> Option<&Leg> {
+        self.list.iter().find(|leg| leg.dialog.owns(message))
     }
 
     /// The leg with a role, whether or not it is bridged.

@@ -16,6 +16,7 @@ pub(crate) mod message;
 mod moves;
 pub(crate) mod new_invite;
 pub(crate) mod outbound;
+pub(crate) mod pending_invite;
 pub(crate) mod refer;
 pub(crate) mod rehome;
 pub(crate) mod request_order;
@@ -78,6 +79,8 @@ pub(crate) struct Dialogs {
     passed_refers: Vec<PassedRefer>,
     /// The side whose requests wait behind a REFER, while the CSeq of that REFER is being committed.
     held_for_refer: Option<Side>,
+    /// The number of the exchange whose re-INVITE is in the record.
+    pending_invite: Option<u32>,
     /// The last CSeq of a request in an early dialog with a callee.
     spent: u32,
 }
@@ -305,6 +308,7 @@ impl Dialogs {
                 leg.look_up(cx);
             }
         }
+        pending_invite::remove_completed(self, cx);
         self.exchanges.settle() || !self.queued.is_empty()
     }
 

@@ -7,7 +7,7 @@ use sip::{Name, Writer};
 
 use crate::base::scope::Scope;
 use crate::dialogs::Dialogs;
-use crate::dialogs::exchange::{Exchange, Incoming, Kind, Reply};
+use crate::dialogs::exchange::{Exchange, Incoming, Kind, Reply, Step};
 use crate::media::Media;
 use crate::wire::description::description;
 use crate::wire::reject::Answer;
@@ -21,12 +21,6 @@ impl Dialogs {
     /// Opens the transaction of a CANCEL.
     pub fn open_cancel(&mut self, cx: &Scope, cancel: Incoming) -> usize {
         self.exchanges.open(cx.times(), cancel, false)
-    }
-
-    /// Sends 100 to a re-INVITE, to stop retransmissions while its response is pending.
-    pub fn respond_trying(&mut self, cx: &mut Scope, index: usize) {
-        self.exchanges.respond_trying(cx.now(), index);
-        self.exchanges.pump(cx);
     }
 
     /// Sends the final response to a request, and passes it to its dialog unless that has accounted for it.
@@ -87,7 +81,14 @@ impl Dialogs {
 
     /// The leg of a side is about to be replaced. Its pending requests get 487, and those that were passed on to it 491.
     pub fn detach(&mut self, cx: &mut Scope, side: Side) {
-        self.answer_all(cx, |_, from| Some(if from == side { 487 } else { 491 }));
+        for index in 0..self.exchanges.len() {
+            let Some(Exchange { asked: Some(asked), step, .. }) = self.exchanges.get(index) else { continue };
+            if asked.side == side {
+                self.answer(cx, index, 487);
+            } else if !matches!(step, Step::Refreshed) {
+                self.answer(cx, index, 491);
+            }
+        }
         self.exchanges.detach(side);
         self.drop_queued(side);
         self.stop_renegotiating(side);

@@ -340,9 +340,6 @@ impl Runner<'_> {
                 media.received(Side::Ingress, &offer);
                 media.sent(Side::Egress, own.ours);
                 media.received(Side::Egress, &own.theirs);
-                if method == Method::Invite {
-                    dialogs.respond_trying(cx, index);
-                }
                 dialogs.refresh_locally(cx, media, index);
             }
             Err(answer) => dialogs.refuse(cx, index, &answer),

@@ -157,6 +157,7 @@ impl Former {
         };
         let is_peer = flow.remote.ip() == leg.flow().remote.ip() || self.party.as_ref().is_some_and(is_party);
         let (cseq, method) = request.cseq().ok().filter(|_| is_peer && leg.dialog().owns(request))?;
+        leg.follow_connection(flow);
         Some(match method {
             Method::Bye => {
                 leg.dialog_mut().end();

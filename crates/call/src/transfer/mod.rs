@@ -60,6 +60,8 @@ pub(crate) struct Transfers {
     acceptance: Option<Acceptance>,
     /// The side whose replacement is being committed.
     swapped: Option<Side>,
+    /// Requests of replaced legs that wait for that commit.
+    held: Vec<(OwnedMessage, Flow)>,
     stale: Stale,
     former: Vec<Former>,
 }
@@ -95,6 +97,9 @@ impl Transfers {
 fn is_committing(cx: &Scope) -> bool {
     cx.waiting().any(|waiting| matches!(waiting, Waiting::Transfer(_)))
 }
+
+/// The most requests that wait for the commit of a replacement.
+const HELD_MAX: usize = 8;
 
 /// The transfer state with the parts of the call that a transfer changes.
 pub(crate) struct Transferring<'a> {
@@ -181,6 +186,13 @@ impl Transferring<'_> {
         let view = message.view();
         if self.leg_of(&view).is_some() {
             return false;
+        }
+        // Until the replacement is committed, a successor would go on with the old leg (I-9).
+        if self.state.swapped.is_some() && self.dialogs.legs().owner_of(&view).is_some() {
+            if self.state.held.len() < HELD_MAX {
+                self.state.held.push((message.clone(), flow));
+            }
+            return true;
         }
         let of_former =
             |former: &mut Former| former.receive_request(self.cx, self.dialogs.legs_mut(), &view, flow);

@@ -125,6 +125,9 @@ impl Transferring<'_> {
     /// The replacement is committed.
     pub(super) fn finish_swap(&mut self) {
         let Some(side) = self.state.swapped.take() else { return };
+        for (request, flow) in std::mem::take(&mut self.state.held) {
+            self.receive_request(&request, flow);
+        }
         if self.dialogs.legs().get(side).is_some_and(|leg| leg.dialog().state().role == Role::Uac) {
             self.acknowledge(side);
         }

@@ -275,8 +275,11 @@ fn a_reinvite_is_relayed_and_its_2xx_waits_for_the_commit() {
     let (_, ok) = answered(&mut w);
     let held = OFFER.replace("o=a 1 1", "o=a 1 2") + "a=sendonly\r\n";
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &held));
-    w.expect(CALLER, "SIP/2.0 100");
     let reinvite = w.expect(CALLEE, "INVITE sip:bo@198.51.100.1:5060");
+    w.expect_silence();
+    w.commit();
+    assert_eq!(w.committed.last(), Some(&"Reinvite"));
+    w.expect(CALLER, "SIP/2.0 100");
     assert!(reinvite.body().contains("a=sendonly") && reinvite.body().contains("m=audio 20000"));
     let answer = ANSWER.replace("o=b 1 1", "o=b 1 2") + "a=recvonly\r\n";
     w.receive(CALLEE, &response(&reinvite, "200 OK", "", CONTACT, &answer));
@@ -300,8 +303,7 @@ fn fr28_a_refused_reinvite_is_passed_back_and_the_call_stays() {
     let t38 =
         OFFER.replace("o=a 1 1", "o=a 1 2").replace("m=audio 4000 RTP/AVP 8 0 101", "m=image 4000 udptl t38");
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &t38));
-    w.expect(CALLER, "SIP/2.0 100");
-    let reinvite = w.expect(CALLEE, "INVITE");
+    let reinvite = w.expect_reinvite(CALLER, CALLEE);
     w.receive(CALLEE, &response(&reinvite, "488 Not Acceptable Here", "", "", ""));
     w.commit_all();
     let starts: Vec<String> = w.sent.drain(..).map(|s| s.start().to_owned()).collect();

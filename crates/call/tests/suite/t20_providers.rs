@@ -347,8 +347,7 @@ fn fr29_kw32_fax_is_slow_and_redundant_where_the_trunk_wants_it() {
                 let (_, ok) = connected(&mut w);
                 w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &fax(rate)));
                 w.commit_all();
-                w.expect(CALLER, "SIP/2.0 100");
-                let asked = w.expect(CALLEE, "INVITE");
+                let asked = w.expect_reinvite(CALLER, CALLEE);
                 let expected = if is_slow {
                     told.clone()
                 } else {

@@ -166,8 +166,7 @@ fn every_request_of_a_dialog_is_sent_again_with_credentials() {
         }
         let held = OFFER.replace("1 1 IN", "1 2 IN") + "a=sendonly\r\n";
         w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &held));
-        w.expect(CALLER, "SIP/2.0 100");
-        let hold = w.expect(CALLEE, "INVITE");
+        let hold = w.expect_reinvite(CALLER, CALLEE);
         let count = proven(&hold, "INVITE", "n1");
         assert!(count.as_str() > "00000001", "{count}");
         let fresh = CHALLENGE.replace("n1", "n2");

@@ -133,8 +133,7 @@ fn what_the_callee_got_in_a_prack_keeps_its_version_over_two_takeovers() {
     w.take_over();
     w.receive(CALLER, &from_caller(&ok, "INVITE", 3, &OFFER.replace("4000", "4002")));
     w.commit_all();
-    w.expect(CALLER, "SIP/2.0 100");
-    let asked = w.expect(CALLEE, "INVITE");
+    let asked = w.expect_reinvite(CALLER, CALLEE);
     assert!(version(&asked) > version(&answer), "{} {}", answer.text, asked.text);
 }
 
@@ -345,8 +344,7 @@ fn a_stream_that_cant_be_had_is_refused_alone() {
 /// The caller changes its session; gives what the callee gets.
 fn changed(w: &mut World, ok: &Sent, cseq: u32, offer: &str, answer: &str) -> (Sent, Sent) {
     w.receive(CALLER, &from_caller(ok, "INVITE", cseq, offer));
-    w.expect(CALLER, "SIP/2.0 100");
-    let asked = w.expect(CALLEE, "INVITE");
+    let asked = w.expect_reinvite(CALLER, CALLEE);
     w.receive(CALLEE, &response(&asked, "200 OK", "", CONTACT, answer));
     w.commit_all();
     w.expect(CALLEE, "ACK");
@@ -394,8 +392,7 @@ fn fr27_a_fax_beside_a_stream_of_speech_that_is_over_gets_ports_of_its_own() {
     assert_eq!(w.starts(), Vec::<String>::new(), "the ports are recorded before anybody hears of them");
     w.commit();
     assert_eq!(w.committed.last(), Some(&"Rehome"));
-    w.expect(CALLER, "SIP/2.0 100");
-    let asked = w.expect(CALLEE, "INVITE");
+    let asked = w.expect_reinvite(CALLER, CALLEE);
     assert!(asked.body().contains("m=audio 0 RTP/AVP") && asked.body().contains("m=image 20100 udptl t38"));
     let answer = format!("{}{}", over(ANSWER), FAX.replace("4002", "6002"));
     w.receive(CALLEE, &response(&asked, "200 OK", "", CONTACT, &answer));
@@ -435,8 +432,7 @@ fn fr28_kw21_fax_by_t38_is_refused_where_a_party_takes_none() {
             // Beside audio, its stream is refused alone.
             w.receive(CALLER, &from_caller(&ok, "INVITE", 3, &format!("{OFFER}{FAX}")));
             w.commit_all();
-            w.expect(CALLER, "SIP/2.0 100");
-            let asked = w.expect(CALLEE, "INVITE");
+            let asked = w.expect_reinvite(CALLER, CALLEE);
             assert!(asked.body().ends_with("m=image 0 udptl t38\r\n"), "{}", asked.text);
         }
     }

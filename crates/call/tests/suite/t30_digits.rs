@@ -150,8 +150,7 @@ fn a_new_answer_names_what_the_new_offer_has() {
     for (cseq, offer, has) in [(2, plain(OFFER), false), (3, OFFER.to_owned(), true)] {
         let offer = offer.replace("o=a 1 1", &format!("o=a 1 {cseq}")).replace("4000", "4010");
         w.receive(CALLER, &from_caller(&ok, "INVITE", cseq, &offer));
-        w.expect(CALLER, "SIP/2.0 100");
-        let asked = w.expect(CALLEE, "INVITE");
+        let asked = w.expect_reinvite(CALLER, CALLEE);
         assert!(asked.body().contains(EVENTS), "{}", asked.text);
         w.receive(CALLEE, &response(&asked, "200 OK", "", CONTACT, &with_events()));
         w.commit_all();

@@ -249,7 +249,6 @@ fn a_caller_may_hold_the_call_while_the_menu_is_read() {
     let hold = OFFER.replace("o=a 1 1", "o=a 1 2") + "a=sendonly\r\n";
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &hold));
     w.commit_all();
-    w.expect(CALLER, "SIP/2.0 100");
     let held = w.expect(CALLER, "SIP/2.0 200");
     assert!(held.body().contains("a=recvonly"), "{}", held.body());
     assert!(w.entry.as_ref().is_some_and(|entry| !entry.ingress.receives));

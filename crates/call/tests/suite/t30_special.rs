@@ -263,8 +263,7 @@ fn a_delayed_answer_to_a_reinvite_is_committed_before_the_far_side_gets_it() {
     let mut w = World::new();
     let (_, ok) = connected(&mut w);
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, ""));
-    w.expect(CALLER, "SIP/2.0 100");
-    let reinvite = w.expect(CALLEE, "INVITE");
+    let reinvite = w.expect_reinvite(CALLER, CALLEE);
     let offer = ANSWER.replace("o=b 1 1", "o=b 1 2");
     w.receive(CALLEE, &response(&reinvite, "200 OK", "", CONTACT, &offer));
     w.commit_all();
@@ -283,8 +282,7 @@ fn fr20_a_422_to_a_request_that_was_sent_on_is_followed_without_the_askers_knowl
     let (_, ok) = connected(&mut w);
     let held = OFFER.replace("o=a 1 1", "o=a 1 2") + "a=sendonly\r\n";
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &held));
-    w.expect(CALLER, "SIP/2.0 100");
-    let first = w.expect(CALLEE, "INVITE");
+    let first = w.expect_reinvite(CALLER, CALLEE);
     assert!(first.get("Session-Expires").starts_with("1800"), "{}", first.text);
     assert!(first.get("Supported").contains("timer"), "{}", first.text);
     w.receive(CALLEE, &response(&first, "422 Session Interval Too Small", "", "Min-SE: 3600\r\n", ""));

@@ -193,8 +193,7 @@ fn a_hold_and_a_successor_keep_the_keys() {
     let before = keys(&w);
     let hold = SECURED.replace("a 1 1", "a 1 2") + "a=sendonly\r\n";
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &hold));
-    w.expect(CALLER, "SIP/2.0 100");
-    let reinvite = w.expect(CALLEE, "INVITE");
+    let reinvite = w.expect_reinvite(CALLER, CALLEE);
     assert_eq!(cryptos(&reinvite), cryptos(&invite));
     let held = ACCEPTED.replace("b 1 1", "b 1 2") + "a=recvonly\r\n";
     w.receive(CALLEE, &response(&reinvite, "200 OK", "b1", CONTACT, &held));

@@ -251,8 +251,7 @@ fn afterwards_either_side_holds_refreshes_and_hangs_up() {
         let held = format!("{}a=sendonly\r\n", version(offer, origin, 3));
         let (asker, other, hold) = ask("INVITE", 2, &held);
         w.receive(asker, &hold);
-        w.expect(asker, "SIP/2.0 100");
-        let passed = w.expect(other, "INVITE");
+        let passed = w.expect_reinvite(asker, other);
         assert!(passed.body().contains("c=IN IP4 203.0.113.2") && passed.body().contains("a=sendonly"));
         let answer = format!("{}a=recvonly\r\n", version(answer, theirs, 3));
         let contact = if from_the_caller { CONTACT } else { CALLER_CONTACT };
@@ -289,8 +288,7 @@ fn a_held_call_is_moved_as_a_held_one() {
     let (invite, ok) = connected(&mut w);
     let held = format!("{}a=sendonly\r\n", version(OFFER, "o=a 1 ", 2));
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &held));
-    w.expect(CALLER, "SIP/2.0 100");
-    let hold = w.expect(CALLEE, "INVITE");
+    let hold = w.expect_reinvite(CALLER, CALLEE);
     let answer = format!("{}a=recvonly\r\n", version(ANSWER, "o=b 1 ", 2));
     w.receive(CALLEE, &response(&hold, "200 OK", "", CONTACT, &answer));
     w.commit_all();

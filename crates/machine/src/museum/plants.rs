@@ -288,6 +288,8 @@ pub static PLANTS: &[Plant] = &[
         .within(CONVERSATIONS),
     plant("queue-in-any-order", "a freed channel goes to whichever caller asks first", "I-65")
         .within(CONVERSATIONS),
+    plant("reinvite-forgotten", "a successor does not respond to a re-INVITE that has got its 100", "I-8")
+        .within(CONVERSATIONS),
     plant("other-law-dropped", "no audio passes between PCMA and PCMU", "I-66").within(CONVERSATIONS),
     plant("info-digit-twice", "a digit that came as INFO is sent twice", "I-67").within(CONVERSATIONS),
     plant("recording-not-continued", "a successor does not continue a file", "I-68").within(CONVERSATIONS),

@@ -155,6 +155,10 @@ impl Bindings for Located {
         self.streams.is_open(connection)
     }
 
+    fn records_reinvites(&self) -> bool {
+        self.cluster.read(|state| state.version().records_reinvites())
+    }
+
     fn records_moves(&self) -> bool {
         self.cluster.read(|state| state.version().records_moves())
     }

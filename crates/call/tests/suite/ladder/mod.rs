@@ -590,6 +590,15 @@ impl World {
         sent
     }
 
+    /// A re-INVITE is passed on, and its sender gets 100 after the commit.
+    #[track_caller]
+    pub fn expect_reinvite(&mut self, from: &str, to: &str) -> Sent {
+        let passed = self.expect(to, "INVITE");
+        self.commit_all();
+        self.expect(from, "SIP/2.0 100");
+        passed
+    }
+
     /// Nothing more may have been sent.
     #[track_caller]
     pub fn expect_silence(&self) {
@@ -666,6 +675,8 @@ pub fn name_of(command: &CallCommand) -> &'static str {
             Change::Ivr(_) => "Ivr",
             Change::Tagged(_) => "Tagged",
             Change::Identified(_) => "Identified",
+            Change::Reinvite(Some(_)) => "Reinvite",
+            Change::Reinvite(None) => "ReinviteDone",
             Change::Moved(..) => "Moved",
             Change::Latched(..) => "Latched",
             Change::Warned(_) => "Warned",

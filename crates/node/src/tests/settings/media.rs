@@ -79,6 +79,7 @@ fn offers_fax(it: &str) -> World {
     let fax = format!("{head}m=image 4002 udptl t38\r\na=T38FaxVersion:0\r\na=T38MaxBitRate:14400\r\n");
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &fax));
     w.commit_all();
+    w.sent.retain(|sent| !sent.start().starts_with("SIP/2.0 100"));
     w
 }
 

@@ -1,0 +1,94 @@
+//! Keeps a re-INVITE that is being passed on across a takeover.
+//!
+//! After a 100, its sender neither retransmits it nor times out (RFC 3261 §17.1.1.2). So the request is committed before
+//! that 100, and stays in the record until it is refused or its 2xx is acknowledged.
+
+use bytes::Bytes;
+use machine::museum::planted;
+use record::{Change, PendingInvite};
+use sip::{Framing, OwnedMessage};
+
+use crate::base::scope::{Scope, Waiting};
+use crate::dialogs::Dialogs;
+use crate::dialogs::exchange::Incoming;
+use crate::media::Media;
+use crate::wire::description::description;
+
+/// Proposes the re-INVITE of an exchange. Its 100 follows the commit.
+pub(super) fn propose(dialogs: &mut Dialogs, cx: &mut Scope, index: usize) {
+    if !cx.context().bindings.records_reinvites() {
+        return dialogs.exchanges.respond_trying(cx.now(), index);
+    }
+    let exchange = dialogs.exchanges.get(index).expect("it is being passed on");
+    let asked = exchange.asked.as_ref().expect("only a received request is passed on");
+    let pending =
+        PendingInvite { side: asked.side, flow: asked.flow, request: asked.request.bytes().clone() };
+    dialogs.pending_invite = Some(exchange.number);
+    cx.propose(Change::Reinvite(Some(Box::new(pending))), Waiting::Reinvite(exchange.number));
+}
+
+/// The re-INVITE of the exchange with this number is committed.
+pub(crate) fn recorded(dialogs: &mut Dialogs, cx: &mut Scope, number: u32) {
+    let mut exchanges = dialogs.exchanges.iter();
+    if let Some(index) = exchanges.position(|exchange| exchange.number == number && exchange.is_unanswered())
+    {
+        dialogs.exchanges.respond_trying(cx.now(), index);
+        dialogs.exchanges.pump(cx);
+    }
+}
+
+/// Removes the re-INVITE from the record once it is complete.
+pub(super) fn remove_completed(dialogs: &mut Dialogs, cx: &mut Scope) {
+    let Some(number) = dialogs.pending_invite else { return };
+    let exchange = dialogs.exchanges.iter().find(|exchange| exchange.number == number);
+    if exchange.is_some_and(|exchange| exchange.is_unanswered() || exchange.awaits_ack()) {
+        return;
+    }
+    dialogs.pending_invite = None;
+    if !cx.has_ended() {
+        cx.lazy(Change::Reinvite(None));
+    }
+}
+
+/// Completes the re-INVITE of a restored call. `local_sdp` is the committed SDP of its leg.
+pub(crate) fn resume(
+    dialogs: &mut Dialogs,
+    cx: &mut Scope,
+    media: &mut Media,
+    pending: &PendingInvite,
+    local_sdp: &Bytes,
+) {
+    if planted("reinvite-forgotten") {
+        return;
+    }
+    let Some(request) = restore(dialogs, cx, pending) else { return cx.lazy(Change::Reinvite(None)) };
+    let view = request.message.view();
+    // It was passed on because its offer was new. If the record has that offer now, the other leg has accepted it.
+    let needs_other_leg = description(&view).is_some() && !dialogs.is_refresh(media, pending.side, &view);
+    let index = dialogs.exchanges.len();
+    if needs_other_leg {
+        let left_over = dialogs.serve(cx, media, request);
+        assert!(left_over.is_none(), "a re-INVITE between two legs needs no other part of the call");
+    } else {
+        dialogs.exchanges.open(cx.times(), request, true);
+    }
+    let exchange = dialogs.exchanges.get_mut(index).expect("it was just opened");
+    exchange.is_inherited = true;
+    dialogs.pending_invite = Some(exchange.number);
+    if !needs_other_leg {
+        exchange.answer = local_sdp.clone();
+        dialogs.respond_ok(cx, index, None);
+    }
+}
+
+/// The request as if it had arrived at this home; `None` if its leg has been replaced or can't be reached from here.
+fn restore(dialogs: &Dialogs, cx: &Scope, pending: &PendingInvite) -> Option<Incoming> {
+    let message = OwnedMessage::parse(pending.request.clone(), Framing::Datagram).ok()?;
+    let leg = dialogs.legs.get(pending.side)?;
+    if !leg.dialog.owns(&message.view()) {
+        return None;
+    }
+    // The connection has closed with the previous owner.
+    let flow = if pending.flow.is_reliable() { leg.flow } else { cx.flow_here(pending.flow)? };
+    Some(Incoming { key: cx.transaction_key(&message.view()), message, flow, side: pending.side })
+}

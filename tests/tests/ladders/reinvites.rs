@@ -1,0 +1,65 @@
+//! A node dies between the 100 to a re-INVITE and its ACK. After that 100 the request is not retransmitted (RFC 3261
+//! §17.1.1.2).
+
+use std::time::Duration;
+
+use super::{NUMBER, cluster, peers};
+
+const HOLD: &str = "m=audio PORT RTP/AVP 8\na=sendonly";
+
+#[test]
+fn a_successor_passes_a_pending_hold_on() {
+    for is_from_callee in [false, true] {
+        let ladder = cluster(1);
+        let [pbx, carrier] = peers(&ladder);
+        let caller = pbx.calls(NUMBER);
+        let callee = carrier.answers(caller);
+        let [holding, held] = if is_from_callee { [callee, caller] } else { [caller, callee] };
+        holding.request("INVITE").media(HOLD).send();
+        let first_cseq = held.receives("INVITE").last().cseq().0;
+        ladder.wait(Duration::from_millis(200));
+        ladder.kill(ladder.holder());
+        held.responds(200);
+
+        let mut next = held.within(5).next().expect("the successor sends a request");
+        if next.name() == "ACK" {
+            assert_eq!(next.cseq().0, first_cseq);
+            next = held.next().expect("the re-INVITE follows");
+        }
+        assert_eq!(next.name(), "INVITE");
+        held.with("a=sendonly").answers(holding);
+        holding.with("a=recvonly").receives_nothing(40).hangs_up_on(held);
+        ladder.all_is_over_and_recorded(1);
+    }
+}
+
+#[test]
+fn a_successor_repeats_a_200_that_was_not_acknowledged() {
+    let ladder = cluster(2);
+    let [pbx, carrier] = peers(&ladder);
+    let caller = pbx.calls(NUMBER);
+    let callee = carrier.answers(caller);
+    caller.request("INVITE").media(HOLD).send();
+    callee.receives("INVITE");
+    ladder.wait(Duration::from_millis(200));
+    callee.responds(200);
+    ladder.lose_datagrams_of("192.0.2.1", Duration::from_millis(300));
+    callee.receives("ACK");
+    ladder.kill(ladder.holder());
+
+    caller.within(5).receives(200).with("a=recvonly").sends("ACK");
+    callee.receives_nothing(40).hangs_up_on(caller);
+}
+
+#[test]
+fn a_successor_does_not_repeat_a_refused_reinvite() {
+    let ladder = cluster(3);
+    let [pbx, carrier] = peers(&ladder);
+    let caller = pbx.calls(NUMBER);
+    let callee = carrier.answers(caller);
+    caller.request("INVITE").media(HOLD).send();
+    callee.receives("INVITE").responds(488);
+    caller.receives(488);
+    ladder.take_over();
+    callee.receives_nothing(5).talks_with(caller);
+}
