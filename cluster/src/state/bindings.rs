@@ -38,6 +38,8 @@ pub(super) struct Bindings {
     ends: OrdSet<(ClusterTime, Key)>,
     /// Their source addresses; derived from `bound`.
     sources: Claims,
+    /// Those that only their own connection reaches, by its remote address; derived from `bound`.
+    connections: OrdSet<(SocketAddr, Key)>,
 }
 
 /// [`Bindings`] in a snapshot's head. That has any only before version 14, when each account has one.
@@ -126,6 +128,9 @@ impl Bindings {
         for at in sources(&binding.place) {
             self.sources.add(at, &key.0.0);
         }
+        if needs_connection(&binding.place) {
+            self.connections.insert((binding.place.flow.remote, key.clone()));
+        }
         self.ends.insert((binding.expires, key.clone()));
         self.bound.insert(key, binding);
     }
@@ -134,6 +139,7 @@ impl Bindings {
         if let Some(old) = self.bound.remove(key) {
             self.digest = self.digest.wrapping_sub(digest(key, &old));
             self.ends.remove(&(old.expires, key.clone()));
+            self.connections.remove(&(old.place.flow.remote, key.clone()));
             self.leave(key, &old.place);
             for at in sources(&old.place) {
                 self.sources.remove(at, &key.0.0);
@@ -173,6 +179,17 @@ impl State {
     /// All unexpired bindings, by trunk and account.
     pub fn bindings(&self) -> impl Iterator<Item = (&Name, u8, &Arc<Binding>)> {
         self.bindings.iter().filter(|(_, _, binding)| binding.expires > self.time)
+    }
+
+    /// The newest binding that can be reached only over its connection from this address (RFC 5626 §5.3).
+    pub fn binding_connected_from(&self, transport: Transport, remote: SocketAddr) -> Option<&Arc<Binding>> {
+        self.bindings
+            .connections
+            .range((remote, ((Name::least(), 0), 0))..)
+            .take_while(|(source, _)| *source == remote)
+            .filter_map(|(_, key)| self.bindings.bound.get(key))
+            .filter(|binding| binding.place.flow.transport == transport)
+            .max_by_key(|binding| binding.refreshed())
     }
 
     /// The addresses from which trunks are registered.
@@ -328,6 +345,13 @@ fn sources(place: &Place) -> impl Iterator<Item = SocketAddr> {
     let source = place.flow.remote;
     let listening = SocketAddr::new(source.ip(), place.port.unwrap_or(place.transport.default_port()));
     std::iter::once(source).chain((place.flow.transport != Transport::Udp).then_some(listening))
+}
+
+/// Whether no connection can be opened to a device: it is behind NAT, or has no certificate.
+fn needs_connection(place: &Place) -> bool {
+    place.path.is_empty()
+        && place.flow.is_reliable()
+        && (place.behind_nat || place.flow.transport == Transport::Tls)
 }
 
 /// Whether a Contact of the REGISTER with this Call-ID refreshes, replaces or removes a binding.

@@ -1,6 +1,6 @@
 //! Several devices register with one account (RFC 3261 §10.3).
 
-use tests::ladder::{Ladder, Peer};
+use tests::ladder::{Ladder, Peer, node_sip};
 
 const NUMBER: &str = "+31201110001";
 
@@ -104,4 +104,17 @@ fn an_edge_proxy_may_require_path() {
     register.with("Path: <sip:192.0.2.1;lr>").with("Require: path").send().receives(200).last().has("Path:");
     edge.answers(carrier.calls(NUMBER)).first().has("Route: <sip:192.0.2.1;lr>");
     carrier.invite(NUMBER).with("Require: path").send().receives(420);
+}
+
+/// RFC 5626 §5.3. Nothing listens at the device's Contact, so only its own connection reaches it.
+#[test]
+fn a_device_is_called_over_its_connection_to_another_home() {
+    for node in 1..=3 {
+        let ladder = cluster(7);
+        let device = ladder.tls("192.0.2.1:5061").to((node_sip(node), 5061)).account("shop-1", "canary");
+        device.register(600).with("Contact: <sip:a@192.168.7.7:5061;transport=tls>").send().receives(200);
+        let caller = ladder.udp("198.51.100.1").calls(NUMBER);
+        let callee = device.answers(caller);
+        caller.hangs_up_on(callee);
+    }
 }

@@ -77,7 +77,22 @@ impl Forwarding {
         let way = || lock(&self.ways).get(&flow.local).copied();
         let named = self.site.config.home_with(flow.local.ip());
         let Some(holder) = self.site.cluster.holder_at(flow.local, named).or_else(way) else { return false };
-        self.site.cluster.forward(holder, frame(LEAVES, flow, bytes))
+        self.leave_by(holder, flow, bytes)
+    }
+
+    /// The connection over which the peer of a flow has registered, and its node, if nothing else reaches that peer.
+    pub(crate) fn registered_connection(&self, flow: &Flow) -> Option<(NodeId, Flow)> {
+        self.site.cluster.read(|state| {
+            let binding = state.binding_connected_from(flow.transport, flow.remote)?;
+            // A home that has moved has lost its connections.
+            let is_open = state.home(binding.place.home)?.holder == Some(binding.node);
+            is_open.then_some((binding.node, Flow { connection: Flow::CAME, ..binding.place.flow }))
+        })
+    }
+
+    /// Has another node send a message. Returns whether there is a link to it.
+    pub(crate) fn leave_by(&self, node: NodeId, flow: &Flow, bytes: &Bytes) -> bool {
+        self.site.cluster.forward(node, frame(LEAVES, flow, bytes))
     }
 
     /// Decodes a frame from another node; `None` if it is malformed.
@@ -90,6 +105,11 @@ impl Forwarding {
             return None;
         };
         let message = Bytes::copy_from_slice(message);
+        // A frame names no connection.
+        let flow = match self.registered_connection(&flow) {
+            Some((_, registered)) if registered.local == flow.local => registered,
+            _ => flow,
+        };
         if kind == LEAVES {
             return Some(Forwarded::Leaves(flow, message));
         }

@@ -1,21 +1,34 @@
 //! Messages that may not be sent over streams yet. Streams have no retransmissions (RFC 3261 §17.1.1.2, §17.2.1), so a
-//! message waits for the next lease, for as long as a silent node counts as alive. It also waits for an address that is
-//! moving to this machine, since no connection can be opened from it before.
+//! message waits for the next lease: that of a call for as long as this node has the call, any other for as long as a
+//! silent node counts as alive. It also waits for an address that is moving to this machine, since no connection can be
+//! opened from it before.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use call::Flow;
+use call::{Epoch, Flow, HomeId};
 use machine::museum::planted;
 
 /// The capacity; one more message clears the queue. Each leg of a home that is taken over may have one.
 const WAITING_MAX: usize = 32_768;
 
+/// A home, at the epoch in which this node has it.
+pub(crate) type Owner = (HomeId, Epoch);
+
+/// A message that waits.
+#[derive(Debug)]
+pub(crate) struct HeldMessage {
+    /// The home of its call, if it has one.
+    pub(crate) owner: Option<Owner>,
+    pub(crate) flow: Flow,
+    pub(crate) bytes: Bytes,
+}
+
 /// The held messages, in sending order.
 #[derive(Debug, Default)]
 pub(crate) struct HeldSends {
-    waiting: Vec<(Flow, Bytes)>,
+    waiting: Vec<HeldMessage>,
     looks: u32,
     /// Addresses that this machine does not have yet.
     awaited: BTreeSet<SocketAddr>,
@@ -41,39 +54,41 @@ impl HeldSends {
     }
 
     /// Holds a message.
-    pub(crate) fn hold(&mut self, flow: Flow, bytes: Bytes) {
+    pub(crate) fn hold(&mut self, message: HeldMessage) {
         if planted("held-sends-dropped") {
             return;
         }
         if self.waiting.len() >= WAITING_MAX {
             self.waiting.clear();
         }
-        self.waiting.push((flow, bytes));
+        self.waiting.push(message);
     }
 
     /// Takes the messages whose local address may send now.
-    pub(crate) fn take(&mut self, may_send: impl Fn(SocketAddr) -> bool) -> Vec<(Flow, Bytes)> {
+    pub(crate) fn take(&mut self, may_send: impl Fn(SocketAddr) -> bool) -> Vec<HeldMessage> {
         if self.waiting.is_empty() {
             return Vec::new();
         }
-        let is_free = |(flow, _): &(Flow, Bytes)| !self.awaited.contains(&flow.local) && may_send(flow.local);
+        let is_free = |HeldMessage { flow, .. }: &HeldMessage| {
+            !self.awaited.contains(&flow.local) && may_send(flow.local)
+        };
         let (free, waiting) = std::mem::take(&mut self.waiting).into_iter().partition(is_free);
         self.waiting = waiting;
         free
     }
 
-    /// Counts one periodic check. After `checks_max` of them, the held messages are dropped.
+    /// Counts one periodic check. After `checks_max` of them, the messages outside calls are dropped.
     pub(crate) fn look(&mut self, checks_max: u32) {
         self.looks = if self.waiting.is_empty() { 0 } else { self.looks + 1 };
         if self.looks > checks_max {
-            self.waiting.retain(|(flow, _)| self.awaited.contains(&flow.local));
+            self.waiting.retain(|held| held.owner.is_some() || self.awaited.contains(&held.flow.local));
             self.looks = 0;
         }
     }
 
     /// Drops the messages of an address whose home another node holds now.
     pub(crate) fn forget(&mut self, local: SocketAddr) {
-        self.waiting.retain(|(flow, _)| flow.local != local);
+        self.waiting.retain(|held| held.flow.local != local);
         self.awaited.remove(&local);
     }
 }
@@ -89,14 +104,20 @@ mod tests {
         Flow { transport: Transport::Tcp, local, remote: local, connection: 0 }
     }
 
+    fn message(local: &str, text: &'static str) -> HeldMessage {
+        HeldMessage { owner: None, flow: flow(local), bytes: text.into() }
+    }
+
     fn held(words: &[(&str, &'static str)]) -> HeldSends {
         let mut sends = HeldSends::default();
-        words.iter().for_each(|(local, word)| sends.hold(flow(local), Bytes::from_static(word.as_bytes())));
+        for (local, word) in words {
+            sends.hold(message(local, word));
+        }
         sends
     }
 
-    fn words(taken: Vec<(Flow, Bytes)>) -> Vec<Bytes> {
-        taken.into_iter().map(|(_, bytes)| bytes).collect()
+    fn words(taken: Vec<HeldMessage>) -> Vec<Bytes> {
+        taken.into_iter().map(|held| held.bytes).collect()
     }
 
     const HERE: &str = "192.0.2.1:5060";
@@ -132,6 +153,16 @@ mod tests {
     }
 
     #[test]
+    fn a_message_of_a_call_outlasts_an_election() {
+        let mut sends = held(&[(HERE, "OPTIONS")]);
+        sends.hold(HeldMessage { owner: Some((HomeId(1), Epoch(1))), ..message(HERE, "BYE") });
+        for _ in 0..100 {
+            sends.look(20);
+        }
+        assert_eq!(words(sends.take(|_| true)), ["BYE"]);
+    }
+
+    #[test]
     fn a_home_that_is_left_takes_its_words_along() {
         let mut sends = held(&[(HERE, "lost"), (THERE, "kept")]);
         sends.forget(flow(HERE).local);
@@ -141,7 +172,7 @@ mod tests {
     #[test]
     fn no_more_wait_than_there_is_room_for() {
         let mut sends = HeldSends::default();
-        (0..32_769).for_each(|_| sends.hold(flow(HERE), Bytes::from_static(b"one")));
+        (0..32_769).for_each(|_| sends.hold(message(HERE, "one")));
         assert_eq!(sends.take(|_| true).len(), 1);
     }
 }

@@ -70,7 +70,7 @@ impl Outlet {
             _ if flow.transport == Transport::Udp && !flow.is_internal() => {
                 self.transport.send_datagram(&self.outbox, flow, bytes)
             }
-            None => self.transport.send(flow, bytes),
+            None => self.transport.send_for(Some((home.id, home.epoch)), flow, bytes),
             Some(main) => main.post(ToMain::Message(home.clone(), flow, bytes)),
         }
     }

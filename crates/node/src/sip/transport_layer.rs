@@ -6,7 +6,8 @@ use std::sync::OnceLock;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use call::{Flow, Heard};
+use call::{Flow, Heard, NodeId};
+use cluster::Cluster;
 use sip::{Framing, Message};
 use transport::{Counters, Outbox, Peer, Streams, Witness};
 use trunk::Transport;
@@ -14,12 +15,12 @@ use trunk::settings::Nat;
 
 use crate::lock;
 use crate::sip::forwarding::Forwarding;
-use crate::sip::held_sends::HeldSends;
+use crate::sip::held_sends::{HeldMessage, HeldSends, Owner};
 use crate::site::Site;
 use crate::site::home::{Home, Homes, Sockets};
 use crate::site::lease::{CHECKS, Lease};
 
-/// The number of lease checks for which a message is held: as long as a silent node counts as alive.
+/// The number of lease checks for which a message outside calls is held: as long as a silent node counts as alive.
 const CHECKS_MAX: u32 = CHECKS;
 
 /// Sends all messages of a node.
@@ -29,6 +30,7 @@ pub(crate) struct TransportLayer {
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) further: Vec<Arc<Outbox>>,
     pub(crate) streams: Streams,
+    cluster: Cluster,
     homes: Arc<Homes>,
     lease: Arc<Lease>,
     forwarding: Arc<Forwarding>,
@@ -72,6 +74,7 @@ impl TransportLayer {
             homes,
             lease,
             forwarding,
+            cluster: site.cluster.cluster().clone(),
             held: Mutex::default(),
             loopback: OnceLock::new(),
             brings_addresses: site.world.addresses.is_some(),
@@ -80,6 +83,11 @@ impl TransportLayer {
 
     /// Sends a message from the main thread.
     pub(crate) fn send(&self, flow: Flow, bytes: Bytes) {
+        self.send_for(None, flow, bytes);
+    }
+
+    /// The same; `owner` is the home of its call, if it has one.
+    pub(crate) fn send_for(&self, owner: Option<Owner>, flow: Flow, bytes: Bytes) {
         match flow.transport {
             // Without a lease it is lost, and retransmitted like a datagram.
             _ if flow.is_internal() => {
@@ -93,7 +101,7 @@ impl TransportLayer {
             Transport::Tcp | Transport::Tls
                 if !self.lease.may_send_from(flow.local) || lock(&self.held).awaits(flow.local) =>
             {
-                lock(&self.held).hold(flow, bytes);
+                lock(&self.held).hold(HeldMessage { owner, flow, bytes });
             }
             Transport::Tcp | Transport::Tls if self.homes.at(flow.local).is_none() => {
                 self.forwarding.leave_by_holder(&flow, &bytes);
@@ -124,10 +132,36 @@ impl TransportLayer {
     /// Sends the held messages that may be sent now, in order.
     fn send_held(&self) {
         let free = lock(&self.held).take(|local| self.lease.may_send_from(local));
-        free.into_iter().for_each(|(flow, bytes)| self.send(flow, bytes));
+        for HeldMessage { owner, flow, bytes } in free {
+            // A node that was evicted may get a lease before it has released its former homes.
+            let is_held =
+                |(home, epoch)| self.cluster.read(|state| state.holds(self.cluster.node(), home, epoch));
+            if owner.is_none_or(is_held) {
+                self.send_for(owner, flow, bytes);
+            }
+        }
+    }
+
+    /// The connection to use for a peer that has registered at another home, and the node that has it.
+    fn connection_elsewhere(&self, flow: Flow, message: &[u8]) -> Option<(NodeId, Flow)> {
+        // Any other message over TLS is for a peer that must show a certificate.
+        let takes_inbound =
+            flow.connection == Flow::CAME || (flow.transport, flow.connection) == (Transport::Tcp, 0);
+        if !takes_inbound || self.streams.reaches(peer(flow), message) {
+            return None;
+        }
+        self.forwarding.registered_connection(&flow).filter(|(_, registered)| registered.local != flow.local)
     }
 
     fn send_over_stream(&self, flow: Flow, bytes: Bytes) {
+        if let Some((node, registered)) = self.connection_elsewhere(flow, &bytes) {
+            if node == self.cluster.node() {
+                return self.streams.send(peer(registered), bytes);
+            }
+            if self.forwarding.leave_by(node, &registered, &bytes) {
+                return;
+            }
+        }
         let elsewhere = |bytes: &[u8]| match Message::parse(bytes, Framing::Stream) {
             // A `CAME` flow is an inbound connection, and its peer has no listener to dial.
             Ok(message) if flow.connection != Flow::CAME => Heard { flow, nat: Nat::Auto }.dialled(&message),
