@@ -13,6 +13,7 @@ use trunk::settings::{AuthMethod, DigestAlgorithm, Qop};
 use trunk::{Identified, Party, Reject, RequestOrigin, Resources, Trunk};
 
 use crate::admission::bans::{BAN, Bans};
+use crate::admission::recent_invites::RecentInvites;
 use crate::admission::refusals;
 use crate::lock;
 use crate::observe::metrics::add;
@@ -61,6 +62,8 @@ pub(crate) struct Authenticator {
     bans: Mutex<Bans>,
     /// Sources that have sent a correct password recently.
     proven: Arc<ExpiringAddresses>,
+    /// The INVITEs with Replaces whose credentials this node has accepted.
+    replacing: Mutex<RecentInvites>,
     /// The connections, with the certificates of their peers.
     streams: transport::Streams,
 }
@@ -70,7 +73,7 @@ impl Authenticator {
     pub(crate) fn new(site: Arc<Site>, streams: transport::Streams) -> Authenticator {
         let nonces = auth::NonceKey::new(site.secret.bytes());
         let proven = ExpiringAddresses::new(site.world.clock.clone());
-        Authenticator { site, nonces, bans: Mutex::default(), proven, streams }
+        Authenticator { site, nonces, bans: Mutex::default(), proven, replacing: Mutex::default(), streams }
     }
 
     /// Whether a source is banned now.
@@ -123,6 +126,7 @@ impl Authenticator {
                 }
                 Checked::Right(used) => {
                     self.proved(&asked);
+                    self.note_replaces(incoming);
                     let party = Party::Trunk { name: trunk.name.clone(), account: Some(account) };
                     Caller::Admitted(Admission { party, strip, proof: Some(used) })
                 }
@@ -200,7 +204,29 @@ impl Authenticator {
         let (cluster, message) = (&self.site.cluster, &incoming.message);
         let key = call::route::invite_key(&incoming.context.secret, message)
             .filter(|_| message.method() == Some(Method::Invite));
-        cluster.may_send() && key.is_some_and(|key| cluster.read(|state| state.has_decided(&key)))
+        let Some(key) = key else { return false };
+        let is_decided = cluster.may_send() && cluster.read(|state| state.has_decided(&key));
+        is_decided || lock(&self.replacing).has(&key) || self.has_replaced_leg(message)
+    }
+
+    /// An INVITE with Replaces uses its nonce one commit before a record has its leg.
+    fn note_replaces(&self, incoming: &Incoming<'_>) {
+        if call::replaced_call(&incoming.message).is_some()
+            && let Some(key) = call::route::invite_key(&incoming.context.secret, &incoming.message)
+        {
+            lock(&self.replacing).insert(self.site.now(), incoming.context.times.give_up(), key);
+        }
+    }
+
+    /// Whether the call that an INVITE names in Replaces has the leg of that INVITE.
+    fn has_replaced_leg(&self, invite: &Message<'_>) -> bool {
+        let Some(record) = call::replaced_call(invite).and_then(|call| self.site.cluster.record(call)) else {
+            return false;
+        };
+        let call::Phase::Answered { confirm, .. } = &record.phase else { return false };
+        [&confirm.ingress, &confirm.egress]
+            .iter()
+            .any(|leg| invite.get(Name::CallId) == Some(leg.dialog.call_id.as_bytes()))
     }
 
     /// Identifies a sender that has no credentials.

@@ -8,8 +8,8 @@ use call::{InviteKey, route};
 use machine::Instant;
 
 use crate::admission::gate::{Gate, Load};
+use crate::admission::recent_invites::RecentInvites;
 use crate::admission::refusals;
-use crate::admission::refused_invites::RefusedInvites;
 use crate::admission::responder::Responder;
 use crate::calls::dispatcher::Dispatcher;
 use crate::lock;
@@ -27,7 +27,8 @@ pub(crate) struct Overload {
     transport: Arc<TransportLayer>,
     responder: Arc<Responder>,
     gate: Mutex<Gate>,
-    refused: Mutex<RefusedInvites>,
+    /// A late retransmission of these is rejected too, even if the node has recovered: its caller has failed over.
+    refused: Mutex<RecentInvites>,
 }
 
 impl Overload {

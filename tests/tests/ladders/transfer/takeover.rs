@@ -102,3 +102,31 @@ fn after_an_invite_with_replaces() {
         assert_charged(&ladder, &[(OWN, "0.01")], "-0.01");
     }
 }
+
+/// The first 200 is lost with its node. The retransmitted INVITE has a nonce that it has used up itself.
+#[test]
+fn an_invite_with_replaces_is_not_challenged_again() {
+    let ladder = Ladder::new(1, RESOURCES);
+    ladder.set(
+        "trunk pbx",
+        "access.auth = ['digest']\naccount = [{ username = 'desk-1', password = 'canary-4711' }]",
+    );
+    let (customer, agent) = Peers::of(&ladder).incoming();
+    ladder.wait(Duration::from_secs(1));
+    let desk = ladder.udp("192.0.2.2").named(OWN).account("desk-1", "canary-4711");
+    let nonces = || ladder.at(ladder.holder(), |node| node.cluster().read(|state| state.nonces()));
+    let colleague = desk.invite(CUSTOMER).with(&format!("Replaces: {}", agent.replaces())).send();
+    for _ in 0..500 {
+        if nonces() == 0 {
+            ladder.wait(Duration::from_millis(1));
+        }
+    }
+    ladder.lose_datagrams_of("192.0.2.2", Duration::from_millis(200));
+    ladder.kill(ladder.holder());
+
+    let ok = colleague.within(8).receives(200).last();
+    assert_eq!(ok.cseq().0, 2, "one challenge");
+    colleague.sends("ACK");
+    settle(&ladder, [customer, agent, colleague], 8);
+    customer.talks_with(colleague);
+}
