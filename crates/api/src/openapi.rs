@@ -367,7 +367,9 @@ impl Document {
             .answers::<live::CallList>()
             .done();
         self.add("get", "/v1/calls/{id}", "get_call", "one call").answers::<live::Call>().done();
-        self.add("delete", "/v1/calls/{id}", "hang_up", "ends a call").answers::<live::HungUp>().done();
+        self.add("delete", "/v1/calls/{id}", "hang_up", "ends a call; 503 if it has not ended within 8 s")
+            .answers::<live::HungUp>()
+            .done();
         self.add(
             "post",
             "/v1/calls/{id}/transfer",
