@@ -198,6 +198,12 @@ impl Guards {
         state.guards.remove(&node);
     }
 
+    /// Whether a machine's guard was killed so recently that its server may not have noticed.
+    pub(crate) fn was_just_killed(&self, node: u64) -> bool {
+        let (now, state) = self.current();
+        state.unguarded.get(&node).is_some_and(|until| until.since(now) + RENEWAL_MAX >= SPAWN_AGAIN)
+    }
+
     /// Drops the next notification of a machine's guard: its server is about to end.
     pub fn mute(&self, node: u64) {
         let (now, mut state) = self.current();
@@ -306,6 +312,8 @@ impl Addresses for MemoryAddresses {
 
 /// The kernel's lifetime of an address that is not renewed: `valid_lft` in `banyan guard`.
 const LIFETIME: Duration = Duration::from_secs(3);
+/// The longest interval between two orders of a server to its guard.
+const RENEWAL_MAX: Duration = Duration::from_millis(40);
 /// When a server starts another guard.
 const SPAWN_AGAIN: Duration = Duration::from_secs(1);
 

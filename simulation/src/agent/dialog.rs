@@ -245,7 +245,10 @@ impl Dialog {
         }
         let host = contact.rsplit('@').next().unwrap_or_default();
         let host = host.trim_start_matches("sips:").trim_start_matches("sip:");
-        let address = host.split(';').next().and_then(|host| host.parse().ok());
+        let port =
+            if contact.starts_with("sips:") || contact.contains("transport=tls") { 5061 } else { 5060 };
+        let host = host.split(';').next().unwrap_or_default();
+        let address = host.parse().or_else(|_| format!("{host}:{port}").parse()).ok();
         contact.clone_into(&mut self.target);
         self.next_hop =
             Remote { address: address.unwrap_or(message.way.address), connection: message.way.connection };

@@ -23,6 +23,10 @@ struct Pending {
     connection: Option<usize>,
     /// Whether it is an INVITE that has got a provisional response.
     is_proceeding: bool,
+    /// When it was last sent.
+    sent: Instant,
+    /// Whether nothing has arrived on its connection since then.
+    is_connection_silent: bool,
     next: Instant,
     interval: Duration,
     end: Instant,
@@ -41,6 +45,8 @@ impl Transactions {
                 message,
                 connection,
                 is_proceeding: false,
+                sent: now,
+                is_connection_silent: true,
                 next: now + T1,
                 interval: T1,
                 end,
@@ -55,12 +61,22 @@ impl Transactions {
         for pending in self.pending.iter_mut().filter(|pending| pending.next <= now && now < pending.end) {
             pending.interval = (pending.interval * 2).min(T2);
             pending.next = now + pending.interval;
+            if let Some(connection) = pending.connection
+                && self.reconnects
+                && pending.is_connection_silent
+                && now >= pending.sent + SILENCE_MAX
+            {
+                link.close(connection);
+            }
             let is_repeated = match pending.connection {
                 _ if pending.message.is_response() => true,
+                _ if pending.is_proceeding && pending.message.has_to_tag() => false,
                 Some(connection) => self.reconnects && !link.is_open(connection),
                 None => !pending.is_proceeding,
             };
             if is_repeated {
+                pending.sent = now;
+                pending.is_connection_silent = true;
                 pending.connection = link.send(pending.message.way, &pending.message.text);
             }
         }
@@ -88,6 +104,7 @@ impl Transactions {
     pub(super) fn complete(&mut self, received: &Message) {
         let (number, method) = received.cseq();
         self.pending.retain_mut(|pending| {
+            pending.is_connection_silent &= pending.connection != received.way.connection;
             let sent = &pending.message;
             if sent.header("Call-ID") != received.header("Call-ID") {
                 return true;
@@ -118,3 +135,5 @@ fn key(message: &Message) -> String {
 /// RFC 3261 §17.1.1.1.
 const T1: Duration = Duration::from_millis(500);
 const T2: Duration = Duration::from_secs(4);
+/// A connection counts as half open when nothing has arrived on it for so long after a request.
+const SILENCE_MAX: Duration = Duration::from_secs(18);

@@ -69,6 +69,13 @@ impl Conditions {
             .any(|fault| kinds.contains(&fault.kind) && fault.from <= until && from <= end_of(fault))
     }
 
+    /// Whether nothing worse than the death of nodes happened in an interval, or shortly before it.
+    pub fn had_only_deaths(&self, from: Instant, until: Instant) -> bool {
+        let mut faults =
+            self.faults.iter().filter(|fault| fault.from <= until && from <= end_of(fault) + RECOVERY);
+        faults.all(|fault| is_harmless(fault) || matches!(fault.kind, Kind::Crash | Kind::CrashAtSync))
+    }
+
     /// The health of a service; `None` stands for the recorders.
     pub fn health(&self, service: Option<Service>, now: Instant) -> Health {
         let is_now =

@@ -6,7 +6,9 @@ use call::{CallRecord, Phase};
 use node::NodeHandle;
 
 use super::{Exception, Invariant, Sent, records};
+use crate::deployment::primary;
 use crate::fault::Effects;
+use crate::plan::node_at;
 use crate::sip_text::{SipText, Start};
 
 /// No 200 to an INVITE before the answer is committed, and none to a BYE before the end of its leg.
@@ -45,21 +47,20 @@ impl Invariant for NoLegEarly {
         if let Some(holder) = holder.and_then(|holder| sent.node(holder.0)) {
             contradicting(holder)?;
         }
+        let is_own_address = node_at(primary(sent.from.ip())).is_some();
         let exception = if record.admit.emergency {
             Some(Exception::EmergencyWithoutMajority)
+        } else if message.cseq.1 == "BYE" && is_own_address && !sender.cluster().may_send() {
+            Some(Exception::KeptAddress)
         } else {
             sent.is_for_starting_node(&record).then_some(Exception::NodeStarting)
         };
         if self.effects.excuses(number, exception) {
             return None;
         }
-        let detail = if record.transfers.as_ref().is_some_and(|transfers| transfers.dialling.is_some()) {
-            " during a transfer"
-        } else {
-            ""
-        };
+
         Some(format!(
-            "call #{number}: node {} sends {} a 200 to its {}{detail}",
+            "call #{number}: node {} sends {} a 200 to its {}",
             sent.life.node(),
             sent.to,
             message.cseq.1

@@ -20,6 +20,8 @@ pub struct OneFinal {
     effects: Arc<Effects>,
     variety: Variety,
     finals: BTreeMap<(String, u32), (u16, String)>,
+    /// The Call-IDs that have had a BYE.
+    ended: BTreeSet<String>,
     /// The Call-IDs under which each callee was invited, by call; a gateway's target that others send calls to as well is
     /// invited once for each (I-25).
     asked: BTreeMap<(u32, IpAddr, String), Vec<String>>,
@@ -36,6 +38,7 @@ impl OneFinal {
             effects,
             variety,
             finals: BTreeMap::new(),
+            ended: BTreeSet::new(),
             asked: BTreeMap::new(),
             challenged: BTreeMap::new(),
             unrecorded: BTreeMap::new(),
@@ -56,6 +59,11 @@ impl OneFinal {
             *first == status && message.number.is_some_and(|number| self.effects.is_affected(number));
         if differs && ((refusable || is_late_copy) && *first >= 300 || *first == 503 && is_stateless(tag)) {
             self.effects.except(message.number?, Exception::RefusalNotRepeated);
+            return None;
+        }
+        // A delayed copy of a re-INVITE may reach a successor after the end of its call.
+        if differs && status == 481 && self.ended.contains(message.call_id) {
+            self.effects.except(message.number?, Exception::RequestAfterEnd);
             return None;
         }
         differs.then(|| format!("answered {first} with tag {tag}, then {status} with tag {}", message.to_tag))
@@ -100,6 +108,9 @@ impl Invariant for OneFinal {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
+        if message.start == Start::Request("BYE") {
+            self.ended.insert(message.call_id.to_owned());
+        }
         if sent.life.node() == 0 {
             if matches!(message.is_final_to_invite(), Some(401 | 407)) {
                 let ids = self.challenged.entry((number, sent.from.ip())).or_default();

@@ -17,22 +17,20 @@ use crate::sip_text::{SipText, Start};
 #[derive(Debug)]
 pub struct NewFlow {
     effects: Arc<Effects>,
-    /// The newest connection on which a peer sent an in-dialog request, and when, by Call-ID and our address: a
+    /// The connection of a peer's last in-dialog request, and since when, by Call-ID and our address: a
     /// connection to a lost home belongs to another node.
     newest: BTreeMap<(String, IpAddr), (u64, Instant)>,
-    /// The status of the last final response of a node, by Call-ID.
-    statuses: BTreeMap<String, u16>,
 }
 
 impl NewFlow {
     /// Skips closed connections.
     pub fn new(effects: Arc<Effects>) -> NewFlow {
-        NewFlow { effects, newest: BTreeMap::new(), statuses: BTreeMap::new() }
+        NewFlow { effects, newest: BTreeMap::new() }
     }
 
     fn peer_asks(&mut self, at: Instant, (line, ours): (u64, IpAddr), message: &SipText<'_>) {
         let known = self.newest.entry((message.call_id.to_owned(), ours)).or_insert((line, at));
-        if line > known.0 {
+        if line != known.0 {
             *known = (line, at);
         }
     }
@@ -60,11 +58,6 @@ impl Invariant for NewFlow {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let (line, message) = (sent.line?, sent.message?);
-        if let Start::Response(status @ 200..) = message.start
-            && sent.life.node() != 0
-        {
-            self.statuses.insert(message.call_id.to_owned(), status);
-        }
         let Start::Request(method) = message.start else { return None };
         if message.to_tag.is_empty() || matches!(method, "ACK" | "CANCEL") {
             return None;
@@ -84,13 +77,7 @@ impl Invariant for NewFlow {
         let (_, since) = *self.newest.get(&(message.call_id.to_owned(), sent.from.ip()))?;
         let was_held =
             self.effects.took_none_at(node, since) && self.effects.took_none_at(node, sent.at - HEARD);
-        let detail = if was_held {
-            "; the request had waited for a lease"
-        } else if self.statuses.get(message.call_id) >= Some(&400) {
-            "; the request on that was refused"
-        } else {
-            ""
-        };
+        let detail = if was_held { "; the request had waited for a lease" } else { "" };
         Some(format!(
             "call #{number}: node {node} sends {method} to {} on connection {line}, and {newest} is newer{detail}",
             sent.to

@@ -124,7 +124,8 @@ fn keeper(guards: &Guards, sent: &Sent<'_>) -> Option<call::Incarnation> {
     let node = sent.life.node();
     let cluster = sent.nodes.iter().map(node::NodeHandle::cluster).find(|it| it.node().0 == node)?;
     let is_there = || guards.holdings().iter().any(|it| it.node == node && it.address == sent.from.ip());
-    (!cluster.may_send() && is_there()).then(|| cluster.booted().incarnation)
+    (!cluster.may_send() && (is_there() || guards.was_just_killed(node)))
+        .then(|| cluster.booted().incarnation)
 }
 
 /// Whether this is the 200 to a BYE.

@@ -227,7 +227,14 @@ fn exception_for_violation(
     story: &Story,
     judged: &Judged<'_>,
 ) -> Option<Exception> {
+    // No other node knows an emergency call that was admitted without a majority (docs/internals/leases.md).
+    let is_unrecorded = judged.is_emergency
+        && judged.adoption.is_none()
+        && judged.node.is_some_and(|node| judged.effects.took_none_at(node, end.began));
     match violation {
+        Violation::UnexpectedResponse { status: 481, .. } if is_unrecorded => {
+            Some(Exception::EmergencyWithoutMajority)
+        }
         // A retransmitted BYE may find its call ended: its node was lost before responding, or its address was
         // unreachable and the adopting node learnt of the end from the re-INVITE.
         Violation::UnexpectedResponse { status: 481, method: "BYE" } => {
@@ -250,11 +257,8 @@ fn exception_for_violation(
         Violation::Missing { header: "PRACK" } if judged.rang_at_lost_home() => {
             Some(Exception::FixedHomeLost)
         }
-        // No other node knows such a call (docs/internals/leases.md).
-        Violation::Missing { header: "PRACK" } if judged.is_emergency && judged.adoption.is_none() => {
-            let was_alone = judged.node.is_some_and(|node| judged.effects.took_none_at(node, end.began));
-            (was_alone && died_amid(story, judged, end.began + AFTER))
-                .then_some(Exception::EmergencyWithoutMajority)
+        Violation::Missing { header: "PRACK" } if is_unrecorded => {
+            died_amid(story, judged, end.began + AFTER).then_some(Exception::EmergencyWithoutMajority)
         }
         _ => None,
     }

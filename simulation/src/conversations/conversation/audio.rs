@@ -111,7 +111,10 @@ pub(super) fn expected_silence(conversation: &Conversation, cx: &Context<'_>) ->
         }
     }
     for (index, stream) in conversation.streams.iter().enumerate().filter(|(_, stream)| stream.is_bot()) {
-        if routes().all(|route| route.index != stream.number.route) {
+        // A caller that was transferred to a flow stays there until the API's next target answers.
+        if routes().all(|route| {
+            route.index != stream.number.route && !(route.follows_flow && conversation.is_joined())
+        }) {
             outsiders.push((Endpoint::Bot(index), "the bot".to_owned()));
         }
     }

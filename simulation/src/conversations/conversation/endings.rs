@@ -9,7 +9,7 @@ use super::legs::Role;
 use super::route::Stage;
 use super::{BANS, Context, Conversation, Phase, transfer};
 use crate::conversations::oracle::{ENDS, Expectation, SURVIVES};
-use crate::conversations::parties::Ending;
+use crate::conversations::parties::{Device, Ending};
 use crate::conversations::script::Feature;
 use crate::invariants::Exception;
 use crate::services::Service;
@@ -115,11 +115,7 @@ impl Conversation {
         };
         if is_emergency || !may_be_refused && !needs_two_channels {
             let found = format!("the route ({features}) fails: {how}{}", self.circumstances(cx));
-            self.verdict.fail_unless(
-                self.verdict.if_disturbed(since, Exception::Unavailable),
-                SURVIVES,
-                found,
-            );
+            self.verdict.fail_unless(self.unavailable(cx, since), SURVIVES, found);
         }
         self.end(cx);
     }
@@ -179,6 +175,17 @@ impl Conversation {
                     || self.route.iter().chain(pending).any(|known| known.index == route)
             }
         }
+    }
+
+    /// The exception for a route that has failed. The takeover of a floating home is no reason for that.
+    pub(super) fn unavailable(&self, cx: &Context<'_>, since: Instant) -> Option<Exception> {
+        let parties = [Device::Pbx, Device::Carrier, Device::SecondCarrier];
+        let must_survive = cx.conditions.had_only_deaths(since, cx.now)
+            && !cx.effects.lacked_quorum(since, cx.now)
+            && !self.legs.is_empty()
+            && self.lost_message(cx).is_none()
+            && parties.iter().all(|device| cx.hosts.transport(*device) == Transport::Udp);
+        if must_survive { None } else { self.verdict.if_disturbed(since, Exception::Unavailable) }
     }
 
     /// The exception for a message that never arrived, if a fault explains that.

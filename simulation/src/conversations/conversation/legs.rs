@@ -13,6 +13,7 @@ use crate::conversations::parties::{Change, Device, Event, Phone, codecs};
 use crate::conversations::script::Feature;
 use crate::conversations::tone::{Speaker, Tone};
 use crate::invariants::Exception;
+use crate::plan::node_at;
 
 /// A telephone, and its part in the conversation.
 pub(super) struct Leg {
@@ -131,8 +132,13 @@ impl Conversation {
     ) -> usize {
         let is_first = self.legs.is_empty();
         let has_offer = !is_first || !self.has(Feature::LateOffer);
+        let server = self.script.servers[usize::from(!is_first)];
+        // A node that is down, drained or stopping takes no new call at its own address.
+        if node_at(server).is_some_and(|node| !cx.members.handle(node).is_some_and(|node| node.is_ready())) {
+            self.verdict.disturbed_at = Some(cx.now);
+        }
         let agent = &mut cx.devices[device];
-        agent.server = cx.hosts.server(device, self.script.servers[usize::from(!is_first)]);
+        agent.server = cx.hosts.server(device, server);
         let user = std::mem::replace(&mut agent.user, from.to_owned());
         let dialog = agent.begin(to);
         agent.user = user;

@@ -283,20 +283,12 @@ impl Conversation {
 
     /// The words by which the signatures of known failures tell conversations apart.
     fn circumstances(&self, cx: &Context<'_>) -> String {
-        let is_registered_over_tls = cx.hosts.transport(Device::Pbx) == trunk::Transport::Tls
-            && (cx.hosts.has(Feature::Registered) || cx.hosts.has(Feature::Bindings));
-        let registrar = cx.hosts.script.conversations[0].servers[0];
-        let may_use_another_home = self.script.servers != [registrar; 2]
-            || self.has(Feature::Placed)
-            || node_at(registrar).is_some();
         let words = [
-            (self.has_interrupted_request(), "request-interrupted"),
             (
                 self.legs.iter().any(|leg| cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp),
                 "tcp-or-tls",
             ),
             (self.script.routes().any(|route| route.has_any(&Feature::OF_FLOWS)), "has-flow"),
-            (is_registered_over_tls && may_use_another_home, "tls-binding-elsewhere"),
             (
                 self.legs
                     .iter()
@@ -314,7 +306,7 @@ impl Conversation {
                 "wrong-clock",
             ),
             (self.verdict.features.has(Feature::Play), "played"),
-            (self.is_transferred || self.has(Feature::Placed), "joined"),
+            (self.is_joined(), "joined"),
             (self.transfer.is_some(), "transferring"),
             (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
             (self.is_redirected_by_order, "redirected-by-order"),
@@ -332,6 +324,11 @@ impl Conversation {
         let words: Vec<&str> =
             words.into_iter().filter(|(applies, _)| *applies).map(|(_, word)| word).collect();
         format!(" [{}]", words.join(" "))
+    }
+
+    /// Whether the cluster carries it as several calls.
+    fn is_joined(&self) -> bool {
+        self.is_transferred || self.has(Feature::Placed)
     }
 
     fn is_calm(&self, cx: &Context<'_>) -> bool {

@@ -236,6 +236,21 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
             format!("{found}, although it is done"),
         );
     };
+    if transfer.is_unreported() && !transfer.is_accepted && route.offered.is_some() {
+        // Only a 503 leaves the outcome of an order open.
+        let exception = if how.contains("gets 503") {
+            conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable)
+        } else {
+            None
+        };
+        conversation.verdict.fail_unless(
+            exception,
+            TRANSFER,
+            format!("{found}, although its target is called"),
+        );
+        conversation.verdict.exceptions.insert(Exception::CutShort);
+        return conversation.abandon(cx);
+    }
     if route.features.has(Feature::Busy) && (route.offered.is_some() || transfer.is_passed_on) {
         conversation.note(Feature::Busy);
         conversation.note(transfer.step.action);
@@ -245,11 +260,13 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
             conversation.events.push("transfer-failed");
         }
     } else if !may_refuse_transfer(conversation, cx, &transfer, route) {
-        conversation.verdict.fail_unless(
-            conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable),
-            TRANSFER,
-            found,
-        );
+        // The node that has received an order may die before it responds.
+        let exception = if transfer.is_unreported() && !transfer.is_accepted {
+            conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable)
+        } else {
+            conversation.unavailable(cx, transfer.began)
+        };
+        conversation.verdict.fail_unless(exception, TRANSFER, found);
     }
     if let Some(leg) = transfer.consultation {
         conversation.hang_up(cx, leg);
@@ -273,7 +290,7 @@ fn may_refuse_transfer(
     let action = transfer.step.action;
     let needs_channel =
         action == Feature::Attended || action != Feature::Replaces && !route.features.has(Feature::External);
-    let is_joined = conversation.is_transferred || conversation.has(Feature::Placed);
+    let is_joined = conversation.is_joined();
     cx.may_refuse(transfer.began)
             || conversation.orders.has_ended_call
             || cx.hosts.has(Feature::OneChannel) && (needs_channel || is_joined)

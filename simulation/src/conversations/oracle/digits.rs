@@ -71,11 +71,18 @@ impl Digits {
         let now = verdict.now;
         for press in self.0.iter_mut().filter(|press| now >= press.at + TRAVELS) {
             let Some(receiver) = press.receiver.take() else { continue };
-            if connected_since.is_none_or(|since| since > press.at) || press.arrivals.contains(&receiver) {
+            if connected_since.is_none_or(|since| since > press.at)
+                || press.arrivals.iter().all(|(endpoint, _)| *endpoint == receiver.0)
+                    && press.arrivals.contains(&receiver)
+            {
                 continue;
             }
-            let found =
-                format!("{} does not arrive as {:?}: {:?}", press.description, receiver.1, press.arrivals);
+            let problem = if press.arrivals.contains(&receiver) {
+                "also reaches another party".to_owned()
+            } else {
+                format!("does not arrive as {:?}", receiver.1)
+            };
+            let found = format!("{} {problem}: {:?}", press.description, press.arrivals);
             verdict.fail_unless(verdict.if_disturbed(press.at, Exception::DigitInFault), DIGITS, found);
         }
     }
