@@ -29,6 +29,9 @@ pub(crate) fn draw(plan: &mut Plan) {
         next_id = end;
     }
     let outages = generator.outages(&enabled);
+    for script in tenants.iter_mut().flat_map(|tenant| &mut tenant.conversations) {
+        generator.interrupt_action(script);
+    }
     plan.tenants = tenants;
     plan.outages = outages;
 }
@@ -144,10 +147,8 @@ impl Generator<'_> {
             return self.millis(ACTIONS.as_millis() as u64);
         }
         let death = deaths[self.rng.below(deaths.len() as u64) as usize];
-        match (death.who, self.plan.variety.homes) {
-            (Who::Holder, Homes::Floating | Homes::Both) => script.servers[0] = plan::home(0),
-            (Who::Node(id), Homes::Both | Homes::Fixed) => script.servers[0] = plan::node(id),
-            _ => {}
+        if let Some(address) = self.address_of_victim(death) {
+            script.servers[0] = address;
         }
         let lead = match self.rng.below(5) {
             0 | 1 => self.millis(COMMITS_MS),
@@ -155,6 +156,50 @@ impl Generator<'_> {
             _ => self.millis(COMMITS_MS * 30),
         };
         death.from.since(script.at).saturating_sub(lead)
+    }
+
+    /// May move a conversation, so that its node dies in the middle of one of its actions.
+    ///
+    /// A caller in a flow is left alone: the time at which it can act is not known.
+    fn interrupt_action(&mut self, script: &mut Script) {
+        let deaths = self.plan.faults.iter().filter(|fault| fault.kind.kills());
+        let deaths: Vec<_> =
+            deaths.filter_map(|death| Some((death.from, self.address_of_victim(death)?))).collect();
+        let mut steps: Vec<&mut Step> = script
+            .steps
+            .iter_mut()
+            .filter(|step| {
+                step.action.is_transfer()
+                    || matches!(step.action, Feature::Hold | Feature::Recode | Feature::Pause)
+            })
+            .collect();
+        if deaths.is_empty()
+            || steps.is_empty()
+            || script.features.has_any(&Feature::OF_FLOWS)
+            || self.rng.below(3) == 0
+        {
+            return;
+        }
+        // Later deaths often meet a cluster without a majority.
+        let (at, address) = deaths[self.rng.below(deaths.len().min(2) as u64) as usize];
+        let step = steps.swap_remove(self.rng.below(steps.len() as u64) as usize);
+        let mut lead = self.millis(COMMITS_MS * 3 / 2);
+        if step.action.is_transfer() && self.rng.below(2) == 0 {
+            lead += self.millis(script.rings.as_millis() as u64 + COMMITS_MS * 3);
+        }
+        step.after = script.rings + ANSWERED_WITHIN;
+        script.at = at - step.after - lead;
+        script.servers[0] = address;
+        script.steps.sort_by_key(|step| step.after);
+    }
+
+    /// An address that is called in this world, and whose calls a fault's node certainly has.
+    fn address_of_victim(&self, fault: &Fault) -> Option<IpAddr> {
+        match (fault.who, self.plan.variety.homes) {
+            (Who::Holder, Homes::Floating | Homes::Both) => Some(plan::home(0)),
+            (Who::Node(id), Homes::Both | Homes::Fixed) => Some(plan::node(id)),
+            _ => None,
+        }
     }
 
     fn outages(&mut self, enabled: &Features) -> Vec<Outage> {
@@ -189,5 +234,7 @@ const CONVERSATIONS: u8 = 6;
 const ACTIONS: Duration = Duration::from_secs(16);
 /// The time that the commits of one action take.
 const COMMITS_MS: u64 = 40;
+/// The time that a call without a flow takes to connect, apart from its ringing.
+const ANSWERED_WITHIN: Duration = Duration::from_millis(700);
 /// Separates this random stream from all others.
 const SALT: u64 = 0x7EA5_FE20_0000_0061;
