@@ -83,9 +83,7 @@ impl Stories {
 
     fn note(&mut self, peer: SocketAddr, number: Option<u32>, at: Instant, call: CallRef, event: Event) {
         let Some(story) = number.and_then(|number| self.calls.get_mut(&number)) else {
-            // A call to a tenant's number goes to a public gateway while that number is deleted.
-            let is_of_conversation = number.and_then(crate::conversations::conversation_of).is_some();
-            self.unknown += usize::from(event == Event::Offered && !is_of_conversation);
+            self.unknown += usize::from(event == Event::Offered);
             return;
         };
         if event == Event::Offered {

@@ -92,11 +92,14 @@ impl Group {
 
     /// Stands for election among these voters, or founds their group, once a majority has responded with a log no
     /// longer than this node's. So a lagging or partitioned node raises no term.
-    pub(crate) async fn stand(self, voters: Vec<NodeId>) {
+    ///
+    /// Returns whether the group waits for its founder: a majority has no entry, and this node has voted, after which
+    /// openraft lets it neither found the group nor stand.
+    pub(crate) async fn stand(self, voters: Vec<NodeId>) -> bool {
         let known = || {
             self.scope(self.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied())))
         };
-        let Ok((vote, last)) = known().await else { return };
+        let Ok((vote, last)) = known().await else { return false };
         let ask = |voter: &NodeId| {
             self.exchange.open(voter.0).once(Purpose::Raft, Request::PreVote(VoteRequest::new(vote, last)))
         };
@@ -105,7 +108,7 @@ impl Group {
             answers.filter(|it| ready(matches!(it, Some(Answer::Voted(it)) if it.last_log_id <= last)));
         let needed = voters.len() / 2;
         if willing.take(needed).count().await < needed || !known().await.is_ok_and(|(now, _)| now == vote) {
-            return;
+            return false;
         }
         let members: BTreeMap<_, _> = voters.iter().map(|it| (it.0, types::Place { at: None })).collect();
         if last.is_some() {
@@ -117,7 +120,9 @@ impl Group {
             self.succeed().await;
         } else if let Err(error) = self.scope(self.raft.initialize(members)).await {
             tracing::debug!(%error, "another node founds the group");
+            return self.log.last().is_none();
         }
+        false
     }
 
     /// Submits a batch to the log. `told` receives whether it was applied; it is not if this node does not lead.

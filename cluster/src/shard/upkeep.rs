@@ -138,9 +138,22 @@ impl Upkeep {
 
     fn stand(&self, member: &Member) {
         let (main, stand) = (self.main.clone(), member.outbox.group.clone().stand(self.replicas.clone()));
-        member
-            .outbox
-            .spawn("shard election", async move { main.at_most(main.config.detect * 4, stand).await });
+        let id = self.id;
+        let election = async move {
+            let mut awaits_founder = false;
+            main.at_most(main.config.detect * 4, async { awaits_founder = stand.await }).await;
+            let is_abandoned = |state: &State| {
+                state
+                    .shards()
+                    .get(id)
+                    .is_some_and(|shard| shard.is_closing && shard.alive(state) < shard.replicas.len())
+            };
+            // It has committed nothing, and could never return its grants.
+            if awaits_founder && main.replica.read(is_abandoned) {
+                main.tell(ShardCommand::WriteOff(id));
+            }
+        };
+        member.outbox.spawn("shard election", election);
     }
 
     fn sight(&self, now: Instant, leader: Leader, member: &Member) -> Sight {

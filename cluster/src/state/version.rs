@@ -92,6 +92,10 @@ gates! {
         has_ratings,
         /// Whether `Change::Reinvite` can be proposed.
         records_reinvites,
+        /// Whether a node sends over the connection of a registration for the calls of other nodes.
+        shares_connections,
+        /// Whether a closing shard without calls can be written off.
+        writes_off_unused_shards,
         /// Whether a queue's `max_length` is enforced.
         limits_queues,
         /// Whether the CDR of a forwarded leg starts no later than its answer and its end, whatever the clocks were.

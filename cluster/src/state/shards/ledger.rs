@@ -255,7 +255,12 @@ impl Ledger<'_> {
 
     /// Frees a lost shard's quotas, and ends its calls that no node has fetched.
     fn write_off(&mut self, id: ShardId) {
-        let Some(shard) = self.state.shards.get(id).filter(|it| it.lost_at.is_some()) else { return };
+        let Some(shard) = self.state.shards.get(id) else { return };
+        let is_unused =
+            shard.is_closing && shard.calls == 0 && self.state.version().writes_off_unused_shards();
+        if shard.lost_at.is_none() && !is_unused {
+            return;
+        }
         let grants: Vec<Scope> = shard.grants.keys().cloned().collect();
         grants.iter().for_each(|scope| self.escrow().end(id, scope));
         for summary in self.state.calls.summaries().clone().values().filter(|it| it.shard == id) {
