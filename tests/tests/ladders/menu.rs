@@ -53,3 +53,26 @@ fn an_ack_that_arrives_while_a_target_rings_completes_its_reinvite() {
     agent.request("INVITE").media("m=audio PORT RTP/AVP 0\na=sendonly").send();
     caller.receives("INVITE").with("a=sendonly").answers(agent);
 }
+
+/// The caller has offered PCMU too, but the menu has answered with PCMA alone.
+#[test]
+fn a_call_to_an_agent_with_the_other_law_stays_transcoded_after_a_takeover() {
+    let ladder = Ladder::new(3, RESOURCES);
+    ladder.set("trunk desk", "media.codecs = ['PCMA', 'PCMU']");
+    let agent = ladder.udp("192.0.2.2");
+    let caller = ladder.udp("198.51.100.1").invite("+31201234567").audio("8 0 101").send();
+    caller.receives(200).with("RTP/AVP 8 101").sends("ACK").sends_event(1);
+    let agent = agent
+        .is_called()
+        .responds(488)
+        .receives("INVITE")
+        .response(200)
+        .audio("0 101")
+        .send()
+        .receives("ACK");
+    ladder.take_over();
+    for _ in 0..10 {
+        caller.sends_packet(8, &[0x11; 160]);
+    }
+    assert_eq!(agent.packets().pop().expect("audio arrives").format, 0);
+}

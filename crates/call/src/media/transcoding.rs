@@ -169,7 +169,8 @@ impl Media {
                 .zip(theirs.egress)
                 .is_none_or(|(a, b)| is_answer(a, b, settings) || is_answer(b, a, settings))
         };
-        if !self.describes_audio && !self.is_recoding && !mixes_digits && is_plain() {
+        // A flow may have answered with fewer codecs than the peers share. After a takeover only our own SDP shows that.
+        if !self.resumed && !self.describes_audio && !self.is_recoding && !mixes_digits && is_plain() {
             return None;
         }
         let sent = Sides::from_fn(|side| self.leg(side).map(|it| &it.ours).or_else(|| self.last_sent(side)));
