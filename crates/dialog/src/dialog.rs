@@ -447,6 +447,11 @@ impl Dialog {
         }
     }
 
+    /// Lets [`Dialog::write_session_answer`] repeat the committed session timer, for a 2xx that a predecessor has decided.
+    pub const fn repeat_session_answer(&mut self) {
+        self.session_offered = self.state.session;
+    }
+
     pub(crate) fn session_request(&self) -> Option<SessionRequest> {
         let mut request = self.settings.session.request()?;
         request.min_se_s = request.min_se_s.max(self.state.min_se_s);

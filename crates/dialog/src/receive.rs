@@ -104,6 +104,12 @@ impl Dialog {
         }
     }
 
+    /// Goes on without the ACK of the 2xx to this re-INVITE, which a predecessor may have received.
+    pub fn assume_ack(&mut self, cseq: u32) {
+        self.receive_ack(cseq, false);
+        self.assert_invariants();
+    }
+
     fn receive_ack(&mut self, cseq: u32, has_sdp: bool) -> Received {
         let awaited = self.ack_awaited == Some(cseq);
         if awaited {

@@ -3,9 +3,16 @@
 
 use std::time::Duration;
 
-use super::{NUMBER, cluster, peers};
+use tests::ladder::{Ladder, Peer};
 
+use super::{NUMBER, cluster};
+
+const TIMER: &str = "Session-Expires: 1800;refresher=uac";
 const HOLD: &str = "m=audio PORT RTP/AVP 8\na=sendonly";
+
+fn peers(ladder: &Ladder) -> [Peer<'_>; 2] {
+    ["192.0.2.1", "198.51.100.1"].map(|address| ladder.udp(address))
+}
 
 #[test]
 fn a_successor_passes_a_pending_hold_on() {
@@ -39,7 +46,7 @@ fn a_successor_repeats_a_200_that_was_not_acknowledged() {
     let [pbx, carrier] = peers(&ladder);
     let caller = pbx.calls(NUMBER);
     let callee = carrier.answers(caller);
-    caller.request("INVITE").media(HOLD).send();
+    caller.request("INVITE").media(HOLD).with("Supported: timer").with(TIMER).send();
     callee.receives("INVITE");
     ladder.wait(Duration::from_millis(200));
     callee.responds(200);
@@ -47,7 +54,7 @@ fn a_successor_repeats_a_200_that_was_not_acknowledged() {
     callee.receives("ACK");
     ladder.kill(ladder.holder());
 
-    caller.within(5).receives(200).with("a=recvonly").sends("ACK");
+    caller.within(5).receives(200).with("a=recvonly").with(TIMER).sends("ACK");
     callee.receives_nothing(40).hangs_up_on(caller);
 }
 
@@ -62,4 +69,38 @@ fn a_successor_does_not_repeat_a_refused_reinvite() {
     caller.receives(488);
     ladder.take_over();
     callee.receives_nothing(5).talks_with(caller);
+}
+
+/// RFC 3261 §14.2: the callee refuses a second INVITE until it has answered the first.
+#[test]
+fn a_successor_retries_at_a_slow_callee_and_needs_no_ack() {
+    let ladder = cluster(4);
+    let [pbx, carrier] = peers(&ladder);
+    let caller = pbx.calls(NUMBER);
+    let callee = carrier.answers(caller);
+    caller.request("INVITE").media(HOLD).send();
+    callee.receives("INVITE");
+    ladder.take_over();
+    callee.receives("INVITE").responds(500).responds(200).receives("ACK");
+    callee.within(3).receives("INVITE").with("a=sendonly").responds(200).receives("ACK");
+    caller.receives(200).with("a=recvonly").receives_nothing(40);
+
+    callee.request("INVITE").media("m=audio PORT RTP/AVP 8\na=inactive").send();
+    caller.receives("INVITE").with("a=inactive").answers(callee);
+}
+
+/// RFC 3261 §13.2.2.4: the ACK of a 2xx with an offer has the answer.
+#[test]
+fn a_successor_answers_the_offer_that_its_predecessor_asked_for() {
+    let ladder = cluster(5);
+    let [pbx, carrier] = peers(&ladder);
+    let caller = pbx.calls(NUMBER);
+    let callee = carrier.answers(caller);
+    caller.request("INVITE").body("").send();
+    callee.receives("INVITE");
+    ladder.take_over();
+    callee.receives("INVITE").responds(500).response(200).audio("8").send().receives("ACK").with("m=audio");
+    callee.within(3).receives("INVITE").response(200).audio("8").send();
+    caller.receives(200).request("ACK").audio("8").send();
+    callee.receives("ACK").with("m=audio").talks_with(caller);
 }

@@ -17,6 +17,7 @@ use crate::dialogs::bridge::{Recorded, Served};
 use crate::dialogs::exchange::{Incoming, Kind, Response};
 use crate::dialogs::leg::Role;
 use crate::dialogs::message::reason_lines;
+use crate::dialogs::pending_invite;
 use crate::setup::early::Ringing;
 use crate::wire::challenge::AccountAt;
 use crate::wire::description::{described, description};
@@ -155,6 +156,9 @@ impl Call {
             return;
         }
         if planted("ack-not-repeated") {
+            return;
+        }
+        if pending_invite::answer_late_offer(dialogs, cx, media, ok, cseq) {
             return;
         }
         if is_the_callees {

@@ -247,6 +247,7 @@ impl Call {
             }
         }
         self.setup_timeouts();
+        pending_invite::handle_timeout(&mut self.dialogs, &mut self.cx, &mut self.media);
         if let Some(hangup) = self.dialogs.exchange_timeouts(&mut self.cx) {
             self.hang_up(hangup);
         }

@@ -248,12 +248,31 @@ impl Dialogs {
                 return Some(self.backdated(Hangup::of(side, "the dialog is gone"), side));
             }
             Some(Answered::Refused) if is_session && self.refused_to_move(cx, index, side, &view) => {}
+            _ if is_session && status >= 300 => self.offer_refused(cx, media, index, side, &view),
             _ => self.pass_back(cx, index, &view),
         }
         if kind.method() == Method::Info {
             self.send_queued(cx, media, side); // The next digit may have waited for this.
         }
         None
+    }
+
+    /// The peer of a side has refused a re-INVITE or UPDATE.
+    fn offer_refused(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        index: usize,
+        side: Side,
+        refusal: &Message<'_>,
+    ) {
+        // The offer of a new address, which is still due, needs a higher version than the refused one (RFC 3264 §8).
+        if self.exchanges.asked(index).is_some() && self.asked_until(side).is_some() {
+            media.redescribe(cx, side);
+        }
+        if !pending_invite::schedule_retry(self, cx, index, refusal) {
+            self.pass_back(cx, index, refusal);
+        }
     }
 
     /// Relays the far side's response to the requester, without changing the session.
@@ -462,6 +481,11 @@ impl Dialogs {
     /// Fires the timers of the exchanges. Gives a hangup if a 2xx got no ACK, or a session request no response.
     pub fn exchange_timeouts(&mut self, cx: &mut Scope) -> Option<Hangup> {
         let fired = self.exchanges.handle_timeout(cx);
+        if let Some((side, cseq)) = fired.inherited
+            && let Some(dialog) = self.dialog_mut(side)
+        {
+            dialog.assume_ack(cseq);
+        }
         self.failed(cx, fired)
     }
 

@@ -112,8 +112,15 @@ pub(crate) struct Exchange {
     pub(super) step: Step,
     /// The SDP for the 2xx to the requester.
     pub(super) answer: Bytes,
-    /// Whether a previous owner has received the request. That one may have received its ACK too.
-    pub(super) is_inherited: bool,
+    /// Present if a previous owner has received the request. That one may have received its ACK too.
+    pub(super) inherited: Option<Box<Inherited>>,
+}
+
+/// The retries of a re-INVITE whose far leg may still have the previous owner's.
+#[derive(Debug, Default)]
+pub(super) struct Inherited {
+    pub(super) retries: u8,
+    pub(super) retry_at: Option<Instant>,
 }
 
 /// The step of an exchange that is being committed.
@@ -300,7 +307,8 @@ impl Exchange {
         let ok = asked.and_then(|asked| asked.ok.as_ref()?.poll_timeout());
         let client = self.sent.as_ref().and_then(|sent| sent.client.poll_timeout());
         let again = self.sent.as_ref().and_then(|sent| sent.again_at);
-        server.into_iter().chain(ok).chain(client).chain(again).min()
+        let retry = self.inherited.as_ref().and_then(|inherited| inherited.retry_at);
+        [server, ok, client, again, retry].into_iter().flatten().min()
     }
 
     /// Whether our 2xx to a re-INVITE is being retransmitted.
@@ -321,6 +329,8 @@ pub(crate) struct Fired {
     pub silent: Vec<u32>,
     /// A 2xx to a re-INVITE got no ACK.
     pub unacknowledged: bool,
+    /// The side and the CSeq of an inherited re-INVITE whose 2xx got none.
+    pub inherited: Option<(Side, u32)>,
 }
 
 /// The in-dialog requests in progress.
@@ -366,7 +376,7 @@ impl Exchanges {
     fn push(&mut self, kind: Kind, asked: Option<Box<Asked>>, sent: Option<Sent>) {
         self.opened += 1;
         let (number, step, answer) = (self.opened, Step::Open, Bytes::new());
-        self.all.push(Exchange { number, kind, asked, sent, step, answer, is_inherited: false });
+        self.all.push(Exchange { number, kind, asked, sent, step, answer, inherited: None });
     }
 
     /// Sends 100 to a re-INVITE, to stop retransmissions while the far side's response is pending.
@@ -513,7 +523,11 @@ impl Exchanges {
                     }
                 }
                 let has_timed_out = ok.as_mut().is_some_and(|ok| pump_ok(cx, ok, *side, request, *flow));
-                fired.unacknowledged |= has_timed_out && !exchange.is_inherited;
+                if has_timed_out && exchange.inherited.is_some() {
+                    fired.inherited = request.view().cseq().ok().map(|(cseq, _)| (*side, cseq));
+                } else if has_timed_out {
+                    fired.unacknowledged = true;
+                }
             }
             let Some(sent) = exchange.sent.as_mut() else { continue };
             while let Some(output) = sent.client.poll_output() {

@@ -65,9 +65,11 @@ impl Dialogs {
         }
     }
 
-    /// Sends again what waits for a connection.
+    /// Sends again what waits for a connection, in the order of CSeq.
     pub fn reconnect(&mut self, cx: &mut Scope) {
-        for sent in self.exchanges.all_sent() {
+        let mut waiting: Vec<_> = self.exchanges.all_sent().filter(|sent| sent.again_at.is_some()).collect();
+        waiting.sort_by_key(|sent| sent.cseq);
+        for sent in waiting {
             if sent.again_at.take_if(|at| *at <= cx.now()).is_some() && !sent.client.is_final() {
                 sent.flow = self.legs.get(sent.side).map_or(sent.flow, |leg| leg.flow);
                 cx.send(sent.flow, sent.bytes.clone());

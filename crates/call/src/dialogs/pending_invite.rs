@@ -3,10 +3,12 @@
 //! After a 100, its sender neither retransmits it nor times out (RFC 3261 §17.1.1.2). So the request is committed before
 //! that 100, and stays in the record until it is refused or its 2xx is acknowledged.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use machine::museum::planted;
 use record::{Change, PendingInvite};
-use sip::{Framing, OwnedMessage};
+use sip::{Framing, Message, Method, OwnedMessage};
 
 use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::Dialogs;
@@ -63,8 +65,8 @@ pub(crate) fn resume(
     }
     let Some(request) = restore(dialogs, cx, pending) else { return cx.lazy(Change::Reinvite(None)) };
     let view = request.message.view();
-    // It was passed on because its offer was new. If the record has that offer now, the other leg has accepted it.
-    let needs_other_leg = description(&view).is_some() && !dialogs.is_refresh(media, pending.side, &view);
+    // It was passed on because it had a new offer, or none. If the record has that offer now, the other leg has accepted it.
+    let needs_other_leg = !dialogs.is_refresh(media, pending.side, &view);
     let index = dialogs.exchanges.len();
     if needs_other_leg {
         let left_over = dialogs.serve(cx, media, request);
@@ -73,22 +75,73 @@ pub(crate) fn resume(
         dialogs.exchanges.open(cx.times(), request, true);
     }
     let exchange = dialogs.exchanges.get_mut(index).expect("it was just opened");
-    exchange.is_inherited = true;
+    exchange.inherited = Some(Box::default());
     dialogs.pending_invite = Some(exchange.number);
     if !needs_other_leg {
         exchange.answer = local_sdp.clone();
+        dialogs.dialog_mut(pending.side).expect("it owns the request").repeat_session_answer();
         dialogs.respond_ok(cx, index, None);
     }
+}
+
+/// A peer that still has the previous owner's INVITE refuses another (RFC 3261 §14.2). Returns whether the re-INVITE of an
+/// exchange is sent again for that reason.
+pub(super) fn schedule_retry(dialogs: &mut Dialogs, cx: &Scope, index: usize, refusal: &Message<'_>) -> bool {
+    let Some(inherited) = dialogs.exchanges.get_mut(index).and_then(|exchange| exchange.inherited.as_mut())
+    else {
+        return false;
+    };
+    if !matches!(refusal.status(), Some(491 | 500)) || inherited.retries == RETRIES_MAX {
+        return false;
+    }
+    inherited.retries += 1;
+    inherited.retry_at = Some(cx.now() + RETRY * u32::from(inherited.retries));
+    true
+}
+
+/// Sends a retry that is due.
+pub(crate) fn handle_timeout(dialogs: &mut Dialogs, cx: &mut Scope, media: &mut Media) {
+    for index in 0..dialogs.exchanges.len() {
+        let inherited = dialogs.exchanges.get_mut(index).and_then(|exchange| exchange.inherited.as_mut());
+        let due = inherited.and_then(|inherited| inherited.retry_at.take_if(|at| *at <= cx.now()));
+        if due.is_some() && cx.is_answered() {
+            dialogs.send_on(cx, media, index);
+        }
+    }
+}
+
+/// Acknowledges a 2xx that has an offer because the previous owner's re-INVITE had none. The answer is the present SDP
+/// (RFC 3261 §13.2.2.4). Returns whether it is such a 2xx.
+pub(crate) fn answer_late_offer(
+    dialogs: &Dialogs,
+    cx: &mut Scope,
+    media: &Media,
+    ok: &Message<'_>,
+    cseq: u32,
+) -> bool {
+    let inherited = dialogs.exchanges.iter().find(|exchange| exchange.inherited.is_some());
+    let Some(asked) = inherited.and_then(|exchange| exchange.asked.as_ref()) else { return false };
+    let Some(far) = dialogs.legs.get(asked.side.other()) else { return false };
+    if description(&asked.request.view()).is_some() || !far.dialog.owns(ok) {
+        return false;
+    }
+    far.send_ack(cx, far.flow, cseq, &media.ours(far.side()));
+    true
 }
 
 /// The request as if it had arrived at this home; `None` if its leg has been replaced or can't be reached from here.
 fn restore(dialogs: &Dialogs, cx: &Scope, pending: &PendingInvite) -> Option<Incoming> {
     let message = OwnedMessage::parse(pending.request.clone(), Framing::Datagram).ok()?;
     let leg = dialogs.legs.get(pending.side)?;
-    if !leg.dialog.owns(&message.view()) {
+    let view = message.view();
+    if view.method() != Some(Method::Invite) || !leg.dialog.owns(&view) || dialogs.legs.has_application() {
         return None;
     }
     // The connection has closed with the previous owner.
     let flow = if pending.flow.is_reliable() { leg.flow } else { cx.flow_here(pending.flow)? };
     Some(Incoming { key: cx.transaction_key(&message.view()), message, flow, side: pending.side })
 }
+
+/// The pause before the first retry, by which each further one grows.
+const RETRY: Duration = Duration::from_secs(1);
+const RETRIES_MAX: u8 = 3;

@@ -402,6 +402,7 @@ fn fr27_a_fax_beside_a_stream_of_speech_that_is_over_gets_ports_of_its_own() {
     w.receive(CALLER, &from_caller(&ok, "ACK", 2, ""));
     let fax = [Some("198.51.100.1:6002".to_owned()), Some("192.0.2.1:4002".to_owned())];
     assert_eq!(remotes(&w), fax);
+    w.commit_all();
     w.take_over();
     w.commit_all();
     assert_eq!(remotes(&w), fax);

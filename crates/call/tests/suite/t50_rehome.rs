@@ -293,6 +293,7 @@ fn a_held_call_is_moved_as_a_held_one() {
     w.receive(CALLEE, &response(&hold, "200 OK", "", CONTACT, &answer));
     w.commit_all();
     w.receive(CALLER, &from_caller(&ok, "ACK", 2, ""));
+    w.commit_all();
     w.adopt_at(ELSEWHERE);
     w.commit_all();
     let (near, far) = reinvites(&mut w);
