@@ -176,7 +176,7 @@ pub(crate) async fn give(
         return Err(Problem::conflict("the call is not answered yet"));
     }
     let order =
-        Control { id: order_id(node, caller, headers, &action), tenant: caller.tenant.clone(), action };
+        Control { id: order_id(node, caller, headers, action.word()), tenant: caller.tenant.clone(), action };
     match order.action {
         Action::Pause(is_paused) => pause::order(node, call, &order, is_paused).await?,
         _ => decide(node, call.id(), &order).await?,
@@ -190,6 +190,20 @@ pub(crate) async fn give(
 /// A call's decision about an order, if it has made one.
 pub(crate) fn decision<'a>(record: &'a CallRecord, order: &Control) -> Option<&'a DoneOrder> {
     record.services.as_ref()?.orders.iter().find(|it| it.id == order.id)
+}
+
+/// The outcome of a transfer with the same Idempotency-Key, if a call has decided one.
+pub(crate) fn earlier_transfer(
+    (node, caller, _, headers): &Request,
+    call: LiveCall<'_>,
+) -> Option<Result<(), Problem>> {
+    let LiveCall::Full(record) = call else { return None };
+    if !headers.contains_key(KEY) {
+        return None;
+    }
+    let id = order_id(node, caller, headers, "transfer");
+    let decided = record.services.as_ref()?.orders.iter().find(|order| order.id == id)?;
+    Some(decided.refusal.clone().map_or(Ok(()), |why| Err(Problem::conflict(why))))
 }
 
 /// Repeats an order to one call until its decision is committed.
@@ -212,10 +226,9 @@ pub(crate) async fn decide(node: &NodeHandle, call: CallId, order: &Control) -> 
 }
 
 /// The same Idempotency-Key gives the same id.
-fn order_id(node: &NodeHandle, caller: &Caller, headers: &HeaderMap, action: &Action) -> u64 {
+fn order_id(node: &NodeHandle, caller: &Caller, headers: &HeaderMap, action: &str) -> u64 {
     let Some(key) = headers.get(KEY) else { return u64::from_le_bytes(node.draw()) };
-    call::Secret::new([0; 16]).digest(&[key.as_bytes(), caller.who.as_bytes(), action.word().as_bytes()])
-        as u64
+    call::Secret::new([0; 16]).digest(&[key.as_bytes(), caller.who.as_bytes(), action.as_bytes()]) as u64
 }
 
 pub(crate) async fn place(

@@ -53,6 +53,12 @@ pub(crate) async fn transfer(
     };
     let resources = node.cluster().read(|state| state.resources().clone());
     let request = (State(node.clone()), Extension(caller.clone()), Path(call.id().to_string()), headers);
+    // The first request has changed the call, so the checks below would refuse its repetition.
+    if let Some(outcome) = control::earlier_transfer(&request, call) {
+        outcome?;
+        caller.note(&node, "transferred", "call", &call.id().to_string(), call.tenant()).await;
+        return Ok(Json(Transferring { id, state: "transferring" }));
+    }
     let flow = if let LiveCall::Full(it) = call { it.ivr.as_ref().filter(|_| it.is_in_flow()) } else { None };
     let owner =
         flow.and_then(|it| resources.trunks.get(&it.owner)).filter(|it| caller.sees(it.tenant.as_ref()));
@@ -82,17 +88,7 @@ pub(crate) async fn transfer(
             }
             _ => TransferTarget::Number(to),
         },
-        (None, Some(other)) => {
-            let other = find(&live, &caller, &other)?;
-
-            if [call.id(), named.id()].contains(&other.id()) || !is_answered_call_of(other, &transferor) {
-                return Err(Problem::conflict(format!(
-                    "`call` must be another answered call of {}",
-                    transferor.name()
-                )));
-            }
-            TransferTarget::Call(other.id())
-        }
+        (None, Some(other)) => joined_call(find(&live, &caller, &other)?, [call, named], &transferor)?,
         _ => return Err(Problem::bad("give either `to` or `call`")),
     };
     let order = Order { side, target };
@@ -103,6 +99,21 @@ pub(crate) async fn transfer(
     };
     drop(control::give(&request, action).await?);
     Ok(Json(Transferring { id, state: "transferring" }))
+}
+
+/// The target of an attended transfer, which must not be one of the transferred calls.
+fn joined_call(
+    other: LiveCall<'_>,
+    transferred: [LiveCall<'_>; 2],
+    transferor: &Party,
+) -> Result<TransferTarget, Problem> {
+    if transferred.iter().any(|call| call.id() == other.id()) || !is_answered_call_of(other, transferor) {
+        return Err(Problem::conflict(format!(
+            "`call` must be another answered call of {}",
+            transferor.name()
+        )));
+    }
+    Ok(TransferTarget::Call(other.id()))
 }
 
 /// The call to the second target of a placed call, if that target leaves and its call has the tenant's recording. The transfer is

@@ -227,3 +227,18 @@ fn an_operator_orders_it_at_another_node() {
     customer.talks_with(target).hangs_up_on(target);
     assert_charged(&ladder, &[(OWN, "0.01"), (TARGET, "0.6")], "-0.61");
 }
+
+#[test]
+fn a_repeated_order_gets_the_same_response_while_its_target_rings() {
+    let ladder = Ladder::new(1, RESOURCES);
+    let peers = Peers::of(&ladder);
+    peers.incoming();
+    ladder.wait(std::time::Duration::from_secs(1));
+    let path = format!("/v1/calls/{}/transfer", ladder.api().only_call());
+    let body = serde_json::json!({ "to": TARGET }).to_string();
+    let status = |key| ladder.api().with_key(key).request("POST", &path, &body).status;
+    assert_eq!(status("first"), 200);
+    peers.carrier.is_called().responds(180);
+    assert_eq!([status("first"), status("second")], [200, 409]);
+    peers.carrier.is_not_called();
+}
