@@ -13,8 +13,8 @@ use trunk::settings::{AuthMethod, DigestAlgorithm, Qop};
 use trunk::{Identified, Party, Reject, RequestOrigin, Resources, Trunk};
 
 use crate::admission::bans::{BAN, Bans};
-use crate::admission::recent_invites::RecentInvites;
 use crate::admission::refusals;
+use crate::admission::replacing_invites::ReplacingInvites;
 use crate::lock;
 use crate::observe::metrics::add;
 use crate::observe::refused_sources::Rule;
@@ -62,8 +62,7 @@ pub(crate) struct Authenticator {
     bans: Mutex<Bans>,
     /// Sources that have sent a correct password recently.
     proven: Arc<ExpiringAddresses>,
-    /// The INVITEs with Replaces whose credentials this node has accepted.
-    replacing: Mutex<RecentInvites>,
+    replacing: ReplacingInvites,
     /// The connections, with the certificates of their peers.
     streams: transport::Streams,
 }
@@ -73,7 +72,14 @@ impl Authenticator {
     pub(crate) fn new(site: Arc<Site>, streams: transport::Streams) -> Authenticator {
         let nonces = auth::NonceKey::new(site.secret.bytes());
         let proven = ExpiringAddresses::new(site.world.clock.clone());
-        Authenticator { site, nonces, bans: Mutex::default(), proven, replacing: Mutex::default(), streams }
+        Authenticator {
+            site,
+            nonces,
+            bans: Mutex::default(),
+            proven,
+            replacing: ReplacingInvites::default(),
+            streams,
+        }
     }
 
     /// Whether a source is banned now.
@@ -119,15 +125,18 @@ impl Authenticator {
         }
         let Some(claim) = claim else { return self.unclaimed(incoming, identified, 0) };
         if let Identified::Claimed { trunk, account, strip } = identified {
+            let party = Party::Trunk { name: trunk.name.clone(), account: Some(account) };
             return match self.check(incoming, &claim, Some((&trunk, account))) {
                 Checked::Right(used) if !self.site.cluster.is_unused(&used) && !self.is_copy(incoming) => {
+                    if self.replacing.is_retransmission(&self.site, incoming, &party) {
+                        return Caller::Admitted(Admission { party, strip, proof: Some(used) });
+                    }
                     add(&self.site.metrics.replays);
                     self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, true)
                 }
                 Checked::Right(used) => {
                     self.proved(&asked);
-                    self.note_replaces(incoming);
-                    let party = Party::Trunk { name: trunk.name.clone(), account: Some(account) };
+                    self.replacing.insert(&self.site, incoming);
                     Caller::Admitted(Admission { party, strip, proof: Some(used) })
                 }
                 Checked::Stale => self.ask_again(incoming, &ask(&asked.unnamed()), &trunk, true),
@@ -204,29 +213,7 @@ impl Authenticator {
         let (cluster, message) = (&self.site.cluster, &incoming.message);
         let key = call::route::invite_key(&incoming.context.secret, message)
             .filter(|_| message.method() == Some(Method::Invite));
-        let Some(key) = key else { return false };
-        let is_decided = cluster.may_send() && cluster.read(|state| state.has_decided(&key));
-        is_decided || lock(&self.replacing).has(&key) || self.has_replaced_leg(message)
-    }
-
-    /// An INVITE with Replaces uses its nonce one commit before a record has its leg.
-    fn note_replaces(&self, incoming: &Incoming<'_>) {
-        if call::replaced_call(&incoming.message).is_some()
-            && let Some(key) = call::route::invite_key(&incoming.context.secret, &incoming.message)
-        {
-            lock(&self.replacing).insert(self.site.now(), incoming.context.times.give_up(), key);
-        }
-    }
-
-    /// Whether the call that an INVITE names in Replaces has the leg of that INVITE.
-    fn has_replaced_leg(&self, invite: &Message<'_>) -> bool {
-        let Some(record) = call::replaced_call(invite).and_then(|call| self.site.cluster.record(call)) else {
-            return false;
-        };
-        let call::Phase::Answered { confirm, .. } = &record.phase else { return false };
-        [&confirm.ingress, &confirm.egress]
-            .iter()
-            .any(|leg| invite.get(Name::CallId) == Some(leg.dialog.call_id.as_bytes()))
+        cluster.may_send() && key.is_some_and(|key| cluster.read(|state| state.has_decided(&key)))
     }
 
     /// Identifies a sender that has no credentials.

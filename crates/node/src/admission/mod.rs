@@ -10,6 +10,7 @@ pub(crate) mod number_lookups;
 pub(crate) mod overload;
 pub(crate) mod recent_invites;
 pub(crate) mod refusals;
+mod replacing_invites;
 pub(crate) mod responder;
 mod revocation_lists;
 mod verifier;

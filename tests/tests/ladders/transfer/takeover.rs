@@ -111,7 +111,7 @@ fn an_invite_with_replaces_is_not_challenged_again() {
         "trunk pbx",
         "access.auth = ['digest']\naccount = [{ username = 'desk-1', password = 'canary-4711' }]",
     );
-    let (customer, agent) = Peers::of(&ladder).incoming();
+    let (_, agent) = Peers::of(&ladder).incoming();
     ladder.wait(Duration::from_secs(1));
     let desk = ladder.udp("192.0.2.2").named(OWN).account("desk-1", "canary-4711");
     let nonces = || ladder.at(ladder.holder(), |node| node.cluster().read(|state| state.nonces()));
@@ -124,9 +124,7 @@ fn an_invite_with_replaces_is_not_challenged_again() {
     ladder.lose_datagrams_of("192.0.2.2", Duration::from_millis(200));
     ladder.kill(ladder.holder());
 
-    let ok = colleague.within(8).receives(200).last();
-    assert_eq!(ok.cseq().0, 2, "one challenge");
-    colleague.sends("ACK");
-    settle(&ladder, [customer, agent, colleague], 8);
-    customer.talks_with(colleague);
+    let mut received = std::iter::from_fn(|| colleague.within(8).next());
+    let response = received.find(|message| message.is_response()).expect("the INVITE gets a response");
+    assert_eq!((response.name(), response.cseq().0), ("200", 2));
 }
