@@ -182,14 +182,21 @@ impl State {
     }
 
     /// The newest binding that can be reached only over its connection from this address (RFC 5626 §5.3).
+    ///
+    /// A NAT may use one port towards several homes. If that leaves the trunk in doubt, there is none.
     pub fn binding_connected_from(&self, transport: Transport, remote: SocketAddr) -> Option<&Arc<Binding>> {
-        self.bindings
-            .connections
-            .range((remote, ((Name::least(), 0), 0))..)
-            .take_while(|(source, _)| *source == remote)
-            .filter_map(|(_, key)| self.bindings.bound.get(key))
-            .filter(|binding| binding.place.flow.transport == transport)
-            .max_by_key(|binding| binding.refreshed())
+        let matching = || {
+            self.bindings
+                .connections
+                .range((remote, ((Name::least(), 0), 0))..)
+                .take_while(|(source, _)| *source == remote)
+                .filter_map(|(_, key)| Some((&key.0.0, self.bindings.bound.get(key)?)))
+                .filter(|(_, binding)| binding.place.flow.transport == transport)
+        };
+        let (trunk, newest) = matching().max_by_key(|(_, binding)| binding.refreshed())?;
+        matching()
+            .all(|(other, binding)| other == trunk || binding.place.flow.local == newest.place.flow.local)
+            .then_some(newest)
     }
 
     /// The addresses from which trunks are registered.

@@ -111,10 +111,17 @@ fn an_edge_proxy_may_require_path() {
 fn a_device_is_called_over_its_connection_to_another_home() {
     for node in 1..=3 {
         let ladder = cluster(7);
-        let device = ladder.tls("192.0.2.1:5061").to((node_sip(node), 5061)).account("shop-1", "canary");
+        let device = ladder.tls("192.0.2.1:5061").to((node_sip(node), 443)).account("shop-1", "canary");
         device.register(600).with("Contact: <sip:a@192.168.7.7:5061;transport=tls>").send().receives(200);
         let caller = ladder.udp("198.51.100.1").calls(NUMBER);
-        let callee = device.answers(caller);
+        let callee = device.is_called().responds(180);
+        caller.receives(180);
+        callee.answers(caller);
         caller.hangs_up_on(callee);
+
+        // The caller does not wait for `timers.no_response`.
+        device.disconnects();
+        ladder.wait(std::time::Duration::from_secs(1));
+        ladder.udp("198.51.100.1:5062").calls(NUMBER).within(1).receives(480);
     }
 }

@@ -169,7 +169,9 @@ impl Switch {
                 incoming.deliver(&self.calls, call);
                 Standing::Known
             }
-            None if call.is_some_and(|call| self.forwarding.pass_on(call, incoming)) => Standing::Known,
+            None if call.is_some_and(|call| self.forwarding.pass_on_response(call, incoming)) => {
+                Standing::Known
+            }
             None => self.responder.replay(incoming),
         }
     }
@@ -223,9 +225,7 @@ impl Switch {
                 || was_called()
                 || incoming.flow.is_internal();
             // A call that is live is about to be restored, and gets the retransmission.
-            if is_ack
-                || (incoming.flow.is_internal() && call.is_some_and(|call| self.site.cluster.is_live(call)))
-            {
+            if is_ack || (known && call.is_some_and(|call| self.site.cluster.is_live(call))) {
                 self.site.metrics.dropped(Drop::Unmatched);
             } else if known {
                 // RFC 3261 §12.2.2: no such dialog.
@@ -318,6 +318,13 @@ impl Switch {
     pub(crate) fn forwarded(&self, from: NodeId, bytes: &[u8]) {
         match self.forwarding.receive(from, bytes) {
             Some(Forwarded::Leaves(flow, message)) => self.transport.send(flow, message),
+            Some(Forwarded::Unsent(flow, message)) => {
+                if let Some(call) =
+                    Message::parse(&message, Framing::Stream).ok().as_ref().and_then(sender_of)
+                {
+                    self.calls.tell(call, Msg::input(Input::Unreachable(flow)));
+                }
+            }
             Some(Forwarded::Came(flow, message)) => self.came_elsewhere(flow, message),
             Some(Forwarded::Ended(call, side, at)) => {
                 self.calls.tell(call, Msg::input(Input::HungUp(side, at)));
@@ -356,13 +363,21 @@ impl Switch {
             self.requests.tell(request, || Heard::Unreachable);
             return;
         }
-        // Our requests name their call in the branch, our responses in the To tag.
-        let call: Option<CallId> =
-            if view.is_request() { route::response(&view) } else { route::request(&view) };
-        if let Some(call) = call {
-            self.calls.tell(call, Msg::input(Input::Unreachable(flow)));
+        match sender_of(&view) {
+            Some(call) if flow.connection == Flow::CAME && !self.calls.has(call) => {
+                self.forwarding.return_unsent(call, &flow, message.bytes())
+            }
+            Some(call) => {
+                self.calls.tell(call, Msg::input(Input::Unreachable(flow)));
+            }
+            None => {}
         }
     }
+}
+
+/// The call that has sent a message. Our requests name it in the branch, our responses in the To tag.
+fn sender_of(message: &Message<'_>) -> Option<CallId> {
+    if message.is_request() { route::response(message) } else { route::request(message) }
 }
 
 /// Whether any trunk or gateway admits the source.

@@ -26,6 +26,8 @@ const CAME: u8 = 0;
 const LEAVES: u8 = 1;
 /// A party has hung up at a kept address.
 const ENDED: u8 = 2;
+/// The sending node could not send a message of the receiving node's call.
+const UNSENT: u8 = 3;
 const HEAD: usize = 2 + 2 * ADDRESS;
 
 /// Forwards messages between nodes.
@@ -41,6 +43,8 @@ pub(crate) enum Forwarded {
     Came(Flow, Bytes),
     /// It is to be sent from an address of this node.
     Leaves(Flow, Bytes),
+    /// That node could not send it for a call of this node.
+    Unsent(Flow, Bytes),
     /// A party of a call of this node hung up at that node, at this time, while it kept the address.
     Ended(CallId, Side, WallTime),
 }
@@ -64,6 +68,23 @@ impl Forwarding {
         passed
     }
 
+    /// The same for a response. A registered device may respond before this node has applied the call's admission, or
+    /// after its end, and does not retransmit over its connection.
+    pub(crate) fn pass_on_response(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
+        if self.pass_on(call, incoming) {
+            return true;
+        }
+        let (Some(_), Some(node)) = (self.registered_connection(&incoming.flow), self.origin_of(call)) else {
+            return false;
+        };
+        self.site.cluster.forward(node, frame(CAME, &incoming.flow, incoming.message.bytes()))
+    }
+
+    /// The node that has admitted a call, if that is another.
+    fn origin_of(&self, call: CallId) -> Option<NodeId> {
+        self.site.cluster.read(|state| state.node_of(call)).filter(|node| *node != self.site.cluster.node())
+    }
+
     /// Forwards a retransmitted INVITE, or its CANCEL, to the node that holds the call.
     pub(crate) fn pass_on_copy(&self, key: Option<InviteKey>, incoming: &Incoming<'_>) -> bool {
         let call = key.and_then(|key| self.site.cluster.call_of(&key));
@@ -83,6 +104,9 @@ impl Forwarding {
     /// The connection over which the peer of a flow has registered, and its node, if nothing else reaches that peer.
     pub(crate) fn registered_connection(&self, flow: &Flow) -> Option<(NodeId, Flow)> {
         self.site.cluster.read(|state| {
+            if !state.version().shares_connections() {
+                return None;
+            }
             let binding = state.binding_connected_from(flow.transport, flow.remote)?;
             // A home that has moved has lost its connections.
             let is_open = state.home(binding.place.home)?.holder == Some(binding.node);
@@ -93,6 +117,15 @@ impl Forwarding {
     /// Has another node send a message. Returns whether there is a link to it.
     pub(crate) fn leave_by(&self, node: NodeId, flow: &Flow, bytes: &Bytes) -> bool {
         self.site.cluster.forward(node, frame(LEAVES, flow, bytes))
+    }
+
+    /// Returns a message that could not be sent to the node that holds its call, if that is another.
+    pub(crate) fn return_unsent(&self, call: CallId, flow: &Flow, message: &[u8]) {
+        if let Some(holder) = self.site.cluster.holder_of(call).or_else(|| self.origin_of(call))
+            && self.site.cluster.read(|state| state.version().shares_connections())
+        {
+            self.site.cluster.forward(holder, frame(UNSENT, flow, message));
+        }
     }
 
     /// Decodes a frame from another node; `None` if it is malformed.
@@ -110,6 +143,9 @@ impl Forwarding {
             Some((_, registered)) if registered.local == flow.local => registered,
             _ => flow,
         };
+        if kind == UNSENT {
+            return Some(Forwarded::Unsent(flow, message));
+        }
         if kind == LEAVES {
             return Some(Forwarded::Leaves(flow, message));
         }
@@ -165,7 +201,7 @@ fn read(bytes: &[u8]) -> Option<(u8, Flow, &[u8])> {
     };
     let (local, remote) = addresses.split_at_checked(ADDRESS)?;
     let flow = Flow { transport, local: read_address(local)?, remote: read_address(remote)?, connection: 0 };
-    (*kind <= LEAVES).then_some((*kind, flow, message))
+    [CAME, LEAVES, UNSENT].contains(kind).then_some((*kind, flow, message))
 }
 
 #[cfg(test)]

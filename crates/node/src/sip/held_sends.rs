@@ -1,5 +1,5 @@
 //! Messages that may not be sent over streams yet. Streams have no retransmissions (RFC 3261 §17.1.1.2, §17.2.1), so a
-//! message waits for the next lease: that of a call for as long as this node has the call, any other for as long as a
+//! message waits for the next lease: that of a call until its transaction would time out, any other for as long as a
 //! silent node counts as alive. It also waits for an address that is moving to this machine, since no connection can be
 //! opened from it before.
 
@@ -12,6 +12,9 @@ use machine::museum::planted;
 
 /// The capacity; one more message clears the queue. Each leg of a home that is taken over may have one.
 const WAITING_MAX: usize = 32_768;
+
+/// How many times longer a message of a call waits: 64·T1 with the default `cluster.detect`.
+const CALL_FACTOR: u32 = 64;
 
 /// A home, at the epoch in which this node has it.
 pub(crate) type Owner = (HomeId, Epoch);
@@ -80,9 +83,14 @@ impl HeldSends {
     /// Counts one periodic check. After `checks_max` of them, the messages outside calls are dropped.
     pub(crate) fn look(&mut self, checks_max: u32) {
         self.looks = if self.waiting.is_empty() { 0 } else { self.looks + 1 };
-        if self.looks > checks_max {
-            self.waiting.retain(|held| held.owner.is_some() || self.awaited.contains(&held.flow.local));
-            self.looks = 0;
+        if self.looks > 0 && self.looks.is_multiple_of(checks_max + 1) {
+            let keeps_calls = self.looks < checks_max * CALL_FACTOR;
+            self.waiting.retain(|held| {
+                (keeps_calls && held.owner.is_some()) || self.awaited.contains(&held.flow.local)
+            });
+            if !keeps_calls {
+                self.looks = 0;
+            }
         }
     }
 
@@ -153,13 +161,15 @@ mod tests {
     }
 
     #[test]
-    fn a_message_of_a_call_outlasts_an_election() {
-        let mut sends = held(&[(HERE, "OPTIONS")]);
-        sends.hold(HeldMessage { owner: Some((HomeId(1), Epoch(1))), ..message(HERE, "BYE") });
-        for _ in 0..100 {
-            sends.look(20);
+    fn a_message_of_a_call_outlasts_an_election_but_not_its_transaction() {
+        for (seconds, expected) in [(30, vec!["BYE"]), (34, vec![])] {
+            let mut sends = held(&[(HERE, "OPTIONS")]);
+            sends.hold(HeldMessage { owner: Some((HomeId(1), Epoch(1))), ..message(HERE, "BYE") });
+            for _ in 0..seconds * 50 {
+                sends.look(25);
+            }
+            assert_eq!(words(sends.take(|_| true)), expected);
         }
-        assert_eq!(words(sends.take(|_| true)), ["BYE"]);
     }
 
     #[test]
