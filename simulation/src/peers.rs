@@ -73,6 +73,8 @@ pub struct Stories {
     pub strays: Vec<String>,
     /// Ends that began with a number that no caller dialled.
     pub unknown: usize,
+    /// The callees that the emergency call of a conversation has reached.
+    emergency_gateways: BTreeSet<SocketAddr>,
 }
 
 impl Stories {
@@ -282,7 +284,12 @@ fn note(
     match output {
         // The emergency call of a conversation tries these gateways after its own.
         Output::Event { call, .. }
-            if agent.called(call).is_some_and(|uri| uri == "112" || uri.contains(":112@")) => {}
+            if agent.called(call).is_some_and(|uri| uri == "112" || uri.contains(":112@")) =>
+        {
+            stories.emergency_gateways.insert(address);
+        }
+        // The SDP of a callee without media names its SIP port, where the audio of such a call arrives.
+        Output::Stray(peer::Violation::Unreadable) if stories.emergency_gateways.contains(&address) => {}
         Output::Event { call, event } => {
             let number = number_of(agent, call, numbers);
             stories.note(address, number, at, call, event);

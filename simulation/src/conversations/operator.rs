@@ -162,7 +162,10 @@ fn deletions(hosts: &Hosts) -> Vec<Request> {
     let mut paths: Vec<String> = numbers.map(|number| format!("/v1/numbers/{number}")).collect();
     paths.extend(Delivery::all(hosts).filter_map(|delivery| Some(format!("/v1/flows/{}", delivery.flow()?))));
     paths.push(format!("/v1/trunks/{}", hosts.name()));
-    paths.into_iter().map(|path| request("DELETE", path, "")).collect()
+    // Until the trunk is gone too, its calls to the deleted numbers would go to a public gateway.
+    let mut requests = vec![request("POST", format!("/v1/trunks/{}/suspend", hosts.name()), "")];
+    requests.extend(paths.into_iter().map(|path| request("DELETE", path, "")));
+    requests
 }
 
 const SERIAL: &str = "SERIAL";

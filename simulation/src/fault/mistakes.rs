@@ -73,7 +73,7 @@ impl Site<'_> {
     pub(super) fn put_copy_back(&mut self, place: usize) {
         let Some((node, copy)) = self.copies.remove(&place) else { return };
         let Some(at) = self.members.config(node).map(|config| config.media) else { return };
-        if self.errand.is_some() || self.members.is_held(node) {
+        if self.errand.is_some() || self.members.is_held(node) || !self.are_others_current(node) {
             return;
         }
         self.members.kill(self.world, node);
@@ -83,6 +83,20 @@ impl Site<'_> {
             self.errand = Some(OperatorTask { kind: Kind::CopyRestored, node, heir, at, wrong: None, steps });
         }
         self.start(node);
+    }
+
+    /// Whether every other node runs and has nearly the whole log. An older copy and a node that lags can be a majority that
+    /// lacks committed entries, which no node of it can detect.
+    fn are_others_current(&self, node: u64) -> bool {
+        let newest = self.members.alive().iter().map(|node| node.cluster().applied()).max().unwrap_or(0);
+        let up = self.members.up();
+        self.members.ids().into_iter().filter(|other| *other != node).all(|other| {
+            up.contains(&other)
+                && self
+                    .members
+                    .handle(other)
+                    .is_some_and(|other| other.cluster().applied() + IN_TRANSIT >= newest)
+        })
     }
 
     /// Whether a node refuses to start with the required error that its disk is an older copy.
@@ -193,3 +207,5 @@ impl Site<'_> {
 
 const ONE_DISK: &str = "I-48 an id is that of one disk for ever";
 const HOUR_MS: i64 = 3_600_000;
+/// The entries that a healthy follower may not have applied yet.
+const IN_TRANSIT: u64 = 4;

@@ -37,6 +37,9 @@ pub struct NothingEarly {
     asked: BTreeMap<u32, u32>,
     /// Whether floating addresses are kept without a majority, and so carry emergency calls too.
     keeps_floating: bool,
+    /// The violations of early ACKs after a DNS fault, by call. A successor that can't resolve its target gives the
+    /// callee up, and then a BYE follows at once.
+    early_acks: BTreeMap<u32, String>,
 }
 
 /// The state of a call in a node's replica.
@@ -133,6 +136,7 @@ impl NothingEarly {
             decided,
             asked,
             keeps_floating: false,
+            early_acks: BTreeMap::new(),
         }
     }
 
@@ -243,6 +247,9 @@ impl Invariant for NothingEarly {
             self.effects.except(number, Exception::Unavailable);
             return None;
         }
+        if message.start == Start::Request("BYE") && self.early_acks.remove(&number).is_some() {
+            self.effects.except(number, Exception::Unresolved);
+        }
         let promise = self.promise(&message, to_callee)?;
         let sender = sent.node(node)?;
         let known = known(sender, sent.nodes, number);
@@ -255,10 +262,19 @@ impl Invariant for NothingEarly {
         let wrong = !sent.nodes.iter().any(stands)
             && !self.needs_no_commit(promise, number)
             && !self.effects.excuses(number, self.exception(promise, number, sent));
-        wrong.then(|| format!("node {node} sends {} of call #{number}: {known:?}", promise.words()))
+        let found =
+            wrong.then(|| format!("node {node} sends {} of call #{number}: {known:?}", promise.words()))?;
+        if matches!(promise, Promise::Ack) && self.effects.counts().keys().any(|kind| kind.needs_names()) {
+            self.early_acks.insert(number, found);
+            return None;
+        }
+        Some(found)
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
+        if let Some((_, found)) = self.early_acks.pop_first() {
+            return Some(found);
+        }
         for number in view.moved.iter().flat_map(records).filter_map(|it| number_of(&it)) {
             self.admitted.entry(number).or_insert(view.at);
         }

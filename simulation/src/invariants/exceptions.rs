@@ -59,11 +59,13 @@ pub enum Exception {
     RingingLost,
     /// A limit refused the call, and was full only between two checks or by the quota of a silent shard.
     LimitUnobserved,
+    /// The API refused to take a caller from a flow that had begun to call its targets.
+    FlowDialling,
 }
 
 impl Exception {
     /// Every exception.
-    pub const ALL: [Exception; 28] = [
+    pub const ALL: [Exception; 29] = [
         Exception::HarmedMessage,
         Exception::ConnectionLost,
         Exception::CorruptedMessage,
@@ -92,11 +94,13 @@ impl Exception {
         Exception::AudioGap,
         Exception::RingingLost,
         Exception::LimitUnobserved,
+        Exception::FlowDialling,
     ];
 
     /// The name in reports and in the manual.
     pub const fn name(self) -> &'static str {
         match self {
+            Exception::FlowDialling => "flow-dialling",
             Exception::HarmedMessage => "harmed-message",
             Exception::ConnectionLost => "connection-lost",
             Exception::CorruptedMessage => "corrupted-message",

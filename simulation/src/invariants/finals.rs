@@ -62,7 +62,11 @@ impl OneFinal {
             return None;
         }
         // A delayed copy of a re-INVITE may reach a successor after the end of its call.
-        if differs && status == 481 && self.ended.contains(message.call_id) {
+        if differs
+            && status == 481
+            && self.ended.contains(message.call_id)
+            && self.effects.is_affected(message.number?)
+        {
             self.effects.except(message.number?, Exception::RequestAfterEnd);
             return None;
         }

@@ -1,12 +1,13 @@
 //! I-12, of session descriptions: within a leg, what we offer and answer is of one session, the version in its `o=`
 //! line never falls, and another description has another version (RFC 3264 §8), over takeovers too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::{Invariant, Sent};
 use crate::fault::Effects;
+use crate::sip_text::Start;
 
 /// I-12 of descriptions, on the wire where nodes send.
 #[derive(Debug)]
@@ -14,6 +15,10 @@ pub struct OneOffer {
     effects: Arc<Effects>,
     /// The SDP sent to each peer in a leg, by version.
     legs: BTreeMap<(String, SocketAddr), BTreeMap<u64, String>>,
+    /// The version of each offer in an INVITE, by Call-ID and CSeq.
+    offers: BTreeMap<(String, u32), u64>,
+    /// The offers that got 491, by Call-ID and version.
+    crossed: BTreeSet<(String, u64)>,
 }
 
 /// The version of a message's description, and the whole of it.
@@ -28,7 +33,7 @@ fn description(bytes: &[u8]) -> Option<(u64, &str)> {
 impl OneOffer {
     /// Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>) -> OneOffer {
-        OneOffer { effects, legs: BTreeMap::new() }
+        OneOffer { effects, legs: BTreeMap::new(), offers: BTreeMap::new(), crossed: BTreeSet::new() }
     }
 
     fn says(&mut self, leg: (String, SocketAddr), version: u64, text: &str) -> Option<String> {
@@ -57,9 +62,26 @@ impl Invariant for OneOffer {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let message = sent.message.filter(|_| sent.life.node() != 0)?;
+        let message = sent.message?;
+        let call_id = || message.call_id.to_owned();
+        if sent.life.node() == 0 {
+            if message.is_final_to_invite() == Some(491) {
+                self.crossed.insert((call_id(), *self.offers.get(&(call_id(), message.cseq.0))?));
+            }
+            return None;
+        }
         let number = message.number.filter(|number| !self.effects.is_forged(*number))?;
         let (version, text) = description(sent.bytes)?;
+        if message.start == Start::Request("INVITE") {
+            self.offers.insert((call_id(), message.cseq.0), version);
+        }
+        // The first copy of a 200 may never have left its node. Its peer refuses later offers until it has one.
+        if message.is_final_to_invite() == Some(200)
+            && let Some(said) = self.legs.get_mut(&(call_id(), sent.to))
+            && said.range(version + 1..).all(|(later, _)| self.crossed.contains(&(call_id(), *later)))
+        {
+            said.entry(version).or_insert_with(|| text.to_owned());
+        }
         // A released fork has its own dialog and gets one SDP, which rejects its offer.
         let is_let_go = message.cseq.1 == "ACK"
             && text.lines().filter(|it| it.starts_with("m=")).all(|it| it.split(' ').nth(1) == Some("0"));

@@ -34,7 +34,7 @@ impl PaidFor {
 
     /// Whether the tenant pays for a CDR. The callers' tenant pays for all but those of conversations.
     fn pays(cdr: &Cdr) -> bool {
-        let mut names = cdr.tenant.iter().chain(&cdr.gateway);
+        let mut names = cdr.tenant.iter().chain(&cdr.trunk).chain(&cdr.gateway);
         !names.any(|name| conversations::is_name(name.as_str()))
     }
 

@@ -21,6 +21,8 @@ pub struct Sequence {
 #[derive(Debug, Default)]
 struct Leg {
     cseq: u32,
+    /// That of the last INVITE outside a dialog.
+    invite_cseq: u32,
     /// Of the requests so far, by their branches: each may be sent again until it is answered.
     branches: BTreeMap<String, u32>,
     from_tag: String,
@@ -43,6 +45,10 @@ impl Leg {
         }
         if matches!(method, "ACK" | "CANCEL") || self.branches.get(message.branch) == Some(&number) {
             return None;
+        }
+        // The requests of an early dialog have ended with it, and don't count for the next INVITE (§8.1.3.5).
+        if method == "INVITE" && message.to_tag.is_empty() && !self.branches.contains_key(message.branch) {
+            self.cseq = std::mem::replace(&mut self.invite_cseq, number);
         }
         let wrong = number <= self.cseq && self.cseq > 0;
         let found = wrong.then(|| format!("{method} has CSeq {number} after {}", self.cseq));

@@ -62,7 +62,12 @@ pub(in crate::conversations) fn exchange_audio(conversation: &mut Conversation, 
     }
     conversation.copies.advance(cx.now, conversation.verdict.disturbed_at != Some(cx.now), &exchanged);
     update_steady(conversation, cx);
-    conversation.digits.check(conversation.steady.map(|(_, since)| since), &mut conversation.verdict);
+    let number = conversation.call_number();
+    conversation.digits.check(
+        conversation.steady.map(|(_, since)| since),
+        || cx.effects.harm_to(number),
+        &mut conversation.verdict,
+    );
 }
 
 /// The parties that do not hear whom they should.
@@ -112,9 +117,8 @@ pub(super) fn expected_silence(conversation: &Conversation, cx: &Context<'_>) ->
     }
     for (index, stream) in conversation.streams.iter().enumerate().filter(|(_, stream)| stream.is_bot()) {
         // A caller that was transferred to a flow stays there until the API's next target answers.
-        if routes().all(|route| {
-            route.index != stream.number.route && !(route.follows_flow && conversation.is_joined())
-        }) {
+        let may_stay = conversation.is_joined() && !conversation.reached.contains(&stream.number.route);
+        if !routes().any(|route| route.index == stream.number.route || route.follows_flow && may_stay) {
             outsiders.push((Endpoint::Bot(index), "the bot".to_owned()));
         }
     }

@@ -138,11 +138,15 @@ impl Conversation {
         // A placed call has the trunk's only channel itself, so no target of its queue is ever free.
         let has_only_channel =
             self.has(Feature::Placed) && cx.hosts.has(Feature::OneChannel) && route.stage().0 == Stage::Hunt;
-        // A flow goes on if the target that the API has named is lost.
-        let is_back_in_flow = route.follows_flow && self.lost_message(cx).is_some();
+        // A flow goes on if the target that the API has named is lost or refused.
+        let is_back_in_flow =
+            route.follows_flow && (self.lost_message(cx).is_some() || cx.may_refuse(route.began));
+        let may_have_missed_refusal =
+            cx.effects.harm_to(self.call_number()) == Some(Exception::ConnectionLost);
         let is_silent = has_only_channel
             || is_back_in_flow
-            || self.customer().is_none() && (self.has(Feature::Placed) || is_unknown);
+            || self.customer().is_none()
+                && (self.has(Feature::Placed) || is_unknown || may_have_missed_refusal);
         if is_silent {
             self.fail_route(cx, "nothing happens");
             self.abandon(cx);
@@ -179,7 +183,10 @@ impl Conversation {
 
     /// The exception for a route that has failed. The takeover of a floating home is no reason for that.
     pub(super) fn unavailable(&self, cx: &Context<'_>, since: Instant) -> Option<Exception> {
-        let parties = [Device::Pbx, Device::Carrier, Device::SecondCarrier];
+        let mut parties = vec![Device::Pbx, Device::Carrier];
+        if self.script.routes().any(|route| route.has_any(&[Feature::Forward, Feature::External])) {
+            parties.push(Device::SecondCarrier);
+        }
         let must_survive = cx.conditions.had_only_deaths(since, cx.now)
             && !cx.effects.lacked_quorum(since, cx.now)
             && !self.legs.is_empty()

@@ -31,8 +31,12 @@ pub(in crate::conversations) fn judge_records(
             .and_then(Number::find)
             .is_some_and(|number| number.conversation == conversation.script.id)
     };
+    let is_named = |record: &Value| names_it(&record["from"]) || names_it(&record["to"]);
+    // An emergency call that is transferred to a flow has the trunk's main number at both ends.
+    let is_linked =
+        |record: &Value| records.iter().any(|first| first["id"] == record["linked_id"] && is_named(first));
     let records: Vec<&Value> =
-        records.iter().filter(|record| names_it(&record["from"]) || names_it(&record["to"])).collect();
+        records.iter().filter(|record| is_named(record) || is_linked(record)).collect();
     for record in &records {
         tracing::debug!(call = conversation.call_number(), %record);
     }

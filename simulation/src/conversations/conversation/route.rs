@@ -138,7 +138,12 @@ impl Route {
 /// Whether it may hold a channel of its trunk. A caller in a flow with a queue holds none until a target is called.
 pub(in crate::conversations) fn may_use_channel(conversation: &Conversation, now: Instant) -> bool {
     let is_waiting = conversation.route.as_ref().is_some_and(|route| {
-        route.has_queue() && route.index == 0 && route.offered.is_none_or(|at| now.since(at) > RING + ENGAGED)
+        // The channel of its first attempt is taken before that INVITE arrives.
+        let has_just_joined = now.since(route.stage().1) < Duration::from_secs(1);
+        route.has_queue()
+            && route.index == 0
+            && !has_just_joined
+            && route.offered.is_none_or(|at| now.since(at) > RING + ENGAGED)
     });
     match conversation.phase {
         Phase::Waiting => false,
@@ -184,13 +189,15 @@ pub(super) fn follow_route(
     customer: usize,
     heard: Option<Tone>,
 ) {
+    // The next menu may be heard before the API has responded.
+    let is_leaving = conversation.transfer.as_ref().is_some_and(|transfer| transfer.is_under_way());
     let Some(route) = &mut conversation.route else { return };
     let now = cx.now;
     match heard {
         _ if route.follows_flow && now < route.began + Duration::from_secs(1) => {}
         Some(Tone::Menu(part)) if route.features.has(Feature::Menu) => {
             let repeated = route.follow_menu(now, part);
-            if repeated > REPEATED_MAX && !route.follows_flow {
+            if repeated > REPEATED_MAX && !route.follows_flow && !is_leaving {
                 let is_delayed = cx.conditions.had_fault(&[Kind::Delay], route.began, now);
                 conversation.verdict.fail_unless(
                     is_delayed.then_some(Exception::HarmedMessage),
@@ -245,7 +252,9 @@ pub(super) fn expected_progress(conversation: &Conversation, cx: &Context<'_>) -
     // A customer that holds hears nothing, and a stream that hangs is given up after its third ping.
     let is_suspended =
         conversation.customer().is_some_and(|customer| conversation.legs[customer].phone.is_holding)
-            || route.features.has(Feature::Queue) && (is_channel_taken || cx.is_restricted(since))
+            || route.features.has(Feature::Queue)
+                && conversation.route.is_some()
+                && (is_channel_taken || cx.is_restricted(since))
             || stage == Stage::Bot && cx.conditions.had_outage(Some(Service::Streams), since, cx.now);
     let within = if is_suspended { SUSPENDED_MAX } else { route.stage_max() };
     let text = format!("route {} ({}) stays at {stage:?}", route.index, route.features);

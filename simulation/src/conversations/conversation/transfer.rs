@@ -259,6 +259,11 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
         {
             conversation.events.push("transfer-failed");
         }
+    } else if transfer.transferor.is_none()
+        && how.contains("gets 409")
+        && conversation.route.as_ref().is_none_or(|route| route.offered.is_some())
+    {
+        conversation.verdict.exceptions.insert(Exception::FlowDialling);
     } else if !may_refuse_transfer(conversation, cx, &transfer, route) {
         // The node that has received an order may die before it responds.
         let exception = if transfer.is_unreported() && !transfer.is_accepted {
@@ -292,11 +297,9 @@ fn may_refuse_transfer(
         action == Feature::Attended || action != Feature::Replaces && !route.features.has(Feature::External);
     let is_joined = conversation.is_joined();
     cx.may_refuse(transfer.began)
-            || conversation.orders.has_ended_call
-            || cx.hosts.has(Feature::OneChannel) && (needs_channel || is_joined)
-            || action == Feature::Attended && conversation.orders.may_be_paused() && is_joined
-            // A flow that is calling a target takes no order.
-            || transfer.transferor.is_none() && conversation.route.as_ref().is_none_or(|route| route.offered.is_some())
+        || conversation.orders.has_ended_call
+        || cx.hosts.has(Feature::OneChannel) && (needs_channel || is_joined)
+        || action == Feature::Attended && conversation.orders.may_be_paused() && is_joined
 }
 
 fn request_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, index: usize) {

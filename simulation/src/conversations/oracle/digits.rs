@@ -67,7 +67,14 @@ impl Digits {
     }
 
     /// Checks the presses whose time is over. A digit is owed only while its two parties stay connected.
-    pub fn check(&mut self, connected_since: Option<Instant>, verdict: &mut Verdict) {
+    ///
+    /// `lost_message` gives the exception if the call has lost one: an INFO waits for the response to the previous INFO.
+    pub fn check(
+        &mut self,
+        connected_since: Option<Instant>,
+        lost_message: impl Fn() -> Option<Exception>,
+        verdict: &mut Verdict,
+    ) {
         let now = verdict.now;
         for press in self.0.iter_mut().filter(|press| now >= press.at + TRAVELS) {
             let Some(receiver) = press.receiver.take() else { continue };
@@ -83,7 +90,16 @@ impl Digits {
                 format!("does not arrive as {:?}", receiver.1)
             };
             let found = format!("{} {problem}: {:?}", press.description, press.arrivals);
-            verdict.fail_unless(verdict.if_disturbed(press.at, Exception::DigitInFault), DIGITS, found);
+            let blocked = if receiver.1 == DigitMode::Info && press.arrivals.is_empty() {
+                lost_message()
+            } else {
+                None
+            };
+            verdict.fail_unless(
+                verdict.if_disturbed(press.at, Exception::DigitInFault).or(blocked),
+                DIGITS,
+                found,
+            );
         }
     }
 
