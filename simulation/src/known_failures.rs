@@ -227,7 +227,7 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["direct-call-refuses-join"],
         invariant: "I-61",
         texts: &["`attended`", "NOTIFY reports 488"],
-        circumstances: &["direct", "joined"],
+        circumstances: &["direct", "joined|recoded"],
         faults: &[],
     },
     KnownFailure {
@@ -252,6 +252,22 @@ pub const ALL: &[KnownFailure] = &[
         invariant: "I-12",
         texts: &["call #999", "another description under version", ": None"],
         circumstances: &[],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "tone-doubled-by-codec-change",
+        plans: &["tone-doubled-by-codec-change"],
+        invariant: "I-67",
+        texts: &["by Inband to a session that changes", "arrives twice"],
+        circumstances: &["recoded"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "listener-ended-by-codec-change",
+        plans: &["listener-ended-by-codec-change"],
+        invariant: "I-68",
+        texts: &["Listener is incomplete", "\"stream-failed:codec\""],
+        circumstances: &["recoded", "has-flow"],
         faults: &[],
     },
 ];

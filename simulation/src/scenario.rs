@@ -67,6 +67,8 @@ pub struct Figures {
     pub branches: Vec<(String, u64)>,
     /// The conversations, which count as placed calls too.
     pub conversations: Vec<Played>,
+    /// The conversations that never began, because an older program stayed in the cluster.
+    pub not_played: usize,
     /// How far those were judged.
     pub judged_conversations: JudgedCalls,
     /// The number of steps: messages and other events.
@@ -352,6 +354,8 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
         site.oracle.found(clock.now(), HEALS, format!("when all calls had ended: {left}"));
     }
     figures.conversations = site.conversations.judge(site.world, site.members, site.oracle);
+    let planned: usize = site.plan.tenants.iter().map(|tenant| tenant.conversations.len()).sum();
+    figures.not_played = planned - figures.conversations.len();
     crate::export::judge(site).await;
     backup::judge(site).await;
     peer_state.wish.set(Wish::Leave);

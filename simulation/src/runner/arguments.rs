@@ -85,26 +85,42 @@ impl Arguments {
                 read.names.push(word.clone());
                 continue;
             }
-            let value = words.next()?;
-            match word.as_str() {
-                "--seed" => read.seed = Some(value.parse().ok()?),
-                "--seeds" => read.seeds = Some(read_seeds(value)?),
-                "--minutes" => read.minutes = Some(value.parse().ok().filter(|minutes| *minutes > 0.0)?),
-                "--jobs" => read.jobs = value.parse().ok().filter(|jobs| *jobs > 0)?,
-                "--log" => read.log = Some(value.clone()),
-                "--trace" => read.trace = Some(value.clone()),
-                "--svg" => read.svg = Some(value.clone()),
-                "--call" => read.call = Some(value.parse().ok()?),
-                "--keep" => read.keep = Some(value.clone()),
-                "--save" => read.save = Some(value.clone()),
-                "--rate" => read.rate = value.parse().ok().filter(|rate| *rate > 0)?,
-                "--plant" => read.plant = Some(value.clone()),
-                "--seeds-max" => read.seeds_max = value.parse().ok().filter(|max| *max > 0)?,
-                "--seconds" => read.seconds = value.parse().ok()?,
-                _ => read_cut(&mut read.cut, word, value)?,
+            let Some(value) = words.next() else {
+                eprintln!("{word} is no option, or lacks its value");
+                return None;
+            };
+            if read.set(word, value).is_none() {
+                eprintln!("`{word} {value}` is not valid");
+                return None;
             }
         }
+        let cut = &read.cut;
+        if cut.stored.is_some() && (cut.only.is_some() || cut.nodes.is_some()) {
+            eprintln!("--only and --nodes are ignored with --plan; edit its file instead");
+        }
         Some(read)
+    }
+
+    /// Reads an option that has a value.
+    fn set(&mut self, option: &str, value: &str) -> Option<()> {
+        match option {
+            "--seed" => self.seed = Some(value.parse().ok()?),
+            "--seeds" => self.seeds = Some(read_seeds(value)?),
+            "--minutes" => self.minutes = Some(value.parse().ok().filter(|minutes| *minutes > 0.0)?),
+            "--jobs" => self.jobs = value.parse().ok().filter(|jobs| *jobs > 0)?,
+            "--log" => self.log = Some(value.to_owned()),
+            "--trace" => self.trace = Some(value.to_owned()),
+            "--svg" => self.svg = Some(value.to_owned()),
+            "--call" => self.call = Some(value.parse().ok()?),
+            "--keep" => self.keep = Some(value.to_owned()),
+            "--save" => self.save = Some(value.to_owned()),
+            "--rate" => self.rate = value.parse().ok().filter(|rate| *rate > 0)?,
+            "--plant" => self.plant = Some(value.to_owned()),
+            "--seeds-max" => self.seeds_max = value.parse().ok().filter(|max| *max > 0)?,
+            "--seconds" => self.seconds = value.parse().ok()?,
+            _ => read_cut(&mut self.cut, option, value)?,
+        }
+        Some(())
     }
 
     /// Whether a run needs the lines of its trace, for a ladder or a file.

@@ -14,7 +14,7 @@ pub fn of_run(seed: u64, run: &Run) -> String {
     // Writing into a String can't fail.
     let _ = writeln!(
         text,
-        "seed {seed} trace {:016x} placed {} answered {} survived {} cdrs {} steps {} lasted_ms {} healed_ms {} conversations_in_full {} judged_in_full {}",
+        "seed {seed} trace {:016x} placed {} answered {} survived {} cdrs {} steps {} lasted_ms {} healed_ms {} not_played {} conversations_in_full {} judged_in_full {}",
         run.hash,
         figures.placed,
         figures.answered,
@@ -23,6 +23,7 @@ pub fn of_run(seed: u64, run: &Run) -> String {
         figures.steps,
         figures.lasted_ms,
         figures.healed_ms,
+        figures.not_played,
         figures.judged_conversations.in_full,
         figures.judged.in_full
     );

@@ -40,6 +40,7 @@ struct Seen {
     judged_in_full: u64,
     conversations: u64,
     conversations_in_full: u64,
+    not_played: u64,
     pairs: Pairs,
     exceptions: BTreeMap<String, u64>,
     simulated_ms: u64,
@@ -68,6 +69,7 @@ impl Seen {
             self.pairs.add(&played);
             self.conversations += 1;
         }
+        self.not_played += report::figure(&ran.said, "not_played");
         self.conversations_in_full += report::figure(&ran.said, "conversations_in_full");
         for name in report::known_failures(&ran.said) {
             self.known.entry(name.to_owned()).or_default().insert(ran.seed);
@@ -150,6 +152,7 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops: bool) -> ExitCode 
         "judged in full: {} of {} calls ({share:.1} %), among them {} of {} conversations",
         seen.judged_in_full, seen.calls, seen.conversations_in_full, seen.conversations
     );
+    println!("not played: {} conversations, in worlds that keep an older program", seen.not_played);
     println!("{}", seen.pairs.summary());
     for (name, seeds) in &seen.known {
         println!("known failure {name}: seeds {:?}", Vec::from_iter(seeds));

@@ -16,6 +16,7 @@ use toml::{Table, Value};
 pub(crate) use fields::{Line, lines, mixes, text};
 
 use crate::Plan;
+use crate::fault::{Kind, Who};
 
 /// A plan with the reason to keep it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -38,7 +39,7 @@ pub enum StoredError {
     /// Its text.
     #[error(transparent)]
     Read(#[from] toml::de::Error),
-    /// A tenant or a conversation that can't be played.
+    /// A fault, a tenant or a conversation that can't be played.
     #[error("{0}")]
     Invalid(String),
     /// A value that TOML can't hold.
@@ -58,6 +59,7 @@ impl Stored {
         let path =
             if name.ends_with(SUFFIX) { name.into() } else { folder().join(format!("{name}{SUFFIX}")) };
         let stored = legacy::read(&fs::read_to_string(path)?)?;
+        check_nodes(&stored.plan).map_err(StoredError::Invalid)?;
         stored.plan.validate_conversations().map_err(StoredError::Invalid)?;
         Ok(stored)
     }
@@ -96,6 +98,27 @@ impl Stored {
     }
 }
 
+/// Refuses faults that would silently do nothing.
+fn check_nodes(plan: &Plan) -> Result<(), String> {
+    if !(1..=15).contains(&plan.nodes) {
+        return Err(format!("`nodes` is {}; allowed: 1 to 15", plan.nodes));
+    }
+    for fault in &plan.faults {
+        let cause = match (fault.kind, fault.who) {
+            _ if fault.until < fault.from => "it ends before it begins".to_owned(),
+            (_, Who::Node(node)) if !(1..=plan.nodes).contains(&node) => {
+                format!("the nodes are 1 to {}", plan.nodes)
+            }
+            (Kind::Crash | Kind::CrashAtSync, Who::All | Who::Peer(_)) => {
+                "name `node N`, `holder` or `leader`; `power-cut` ends all nodes".to_owned()
+            }
+            _ => continue,
+        };
+        return Err(format!("fault `{}`: {cause}", fault.write()));
+    }
+    Ok(())
+}
+
 fn remove_defaults(table: &mut Table, defaults: &Table) {
     table.retain(|key, value| match (value, defaults.get(key)) {
         (value, Some(default)) if value == default => false,
@@ -120,6 +143,20 @@ mod tests {
     use super::*;
     use crate::Cut;
     use crate::fault::{Fault, Kind, Who};
+
+    #[test]
+    fn a_fault_without_effect_is_refused() {
+        let check =
+            |fault: &str| check_nodes(&toml::from_str(&format!("faults = ['{fault}']")).expect("a plan"));
+        assert_eq!(check("crash 8000-9000 ms node 3"), Ok(()));
+        for (fault, cause) in [
+            ("crash 8000-9000 ms node 4", "1 to 3"),
+            ("crash 9000-8000 ms holder", "before it begins"),
+            ("crash 8000-9000 ms all", "power-cut"),
+        ] {
+            assert!(check(fault).expect_err(fault).contains(cause), "{fault}");
+        }
+    }
 
     #[test]
     fn every_drawn_plan_is_read_as_it_was_written() {

@@ -105,7 +105,13 @@ impl Conversation {
             Party::Absent => (Role::Absent(index), ABSENT_RINGS, 480),
             _ => (Role::Staff(index), self.script.rings, 200),
         };
-        self.check_called_once(cx, role);
+        // An INVITE to an account names no route, and a flow behind a transfer goes on until the next target answers.
+        let may_be_of_former_flow = called.is_none()
+            && self.is_joined()
+            && self.route.as_ref().is_some_and(|route| route.follows_flow);
+        if !may_be_of_former_flow {
+            self.check_called_once(cx, role);
+        }
         let leg = self.add_leg(cx, role, device, dialog);
         leg.rate = match device {
             _ if invite.user() == "112" => None,

@@ -82,6 +82,9 @@ fn check_script(plan: &Plan, script: &Script) -> Result<(), String> {
         check_features(&script.features, &[Scope::Call])
             .map_err(|cause| format!("`features`: a call from the PBX has no route: {cause}"))?;
     }
+    if !script.steps.is_sorted_by_key(|step| step.after) {
+        return Err("`steps` are not in the order of their times; sort them".to_owned());
+    }
     let transfers = script.steps.iter().filter(|step| step.action.is_transfer()).count();
     if transfers > TRANSFERS_MAX {
         return Err(format!("it has {transfers} transfers; allowed: at most {TRANSFERS_MAX}"));
@@ -188,6 +191,7 @@ mod tests {
             ("steps = ['1 ms: queue 1']", "`queue` belongs to a route"),
             ("steps = ['1 ms: hold 254']", "allowed: 0 to 253"),
             ("steps = ['1 ms: hold 1 queue']", "only a transfer"),
+            ("steps = ['2 ms: hold 1', '1 ms: digit 1']", "sort them"),
             (many.as_str(), "10 transfers"),
         ] {
             let error = edited(line).expect("a plan").validate_conversations().expect_err(line);
