@@ -30,7 +30,6 @@ fn t20_the_first_day_page_leads_to_a_statement() {
     let dir = tempfile::tempdir().unwrap();
     let net = Net::build(&["machine"]);
     symlink(node::binary(), dir.path().join("banyan")).unwrap();
-    symlink(source::root().join("deploy"), dir.path().join("deploy")).unwrap();
     let script = prepare(dir.path()) + "banyan usage -o json > usage.json\n";
     let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap());
     let log = fs::File::create(dir.path().join("printed")).unwrap();
