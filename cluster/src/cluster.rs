@@ -603,10 +603,7 @@ impl Shared {
             return;
         }
         if let Some(version) = self.replica.read(State::version_to_raise) {
-            tracing::info!(
-                version,
-                "every node supports the next version of commands: it counts from here on"
-            );
+            tracing::info!(version, "raising the format version: all nodes support it");
             self.proposer.tell(Command::RaiseVersion(version), Urgency::Urgent);
         } else if let Some(node) = self.left_over() {
             tracing::info!(%node, "a node that is no member any more is forgotten");

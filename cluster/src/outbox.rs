@@ -106,7 +106,7 @@ impl Outbox {
         loop {
             let leading = self.group.leader();
             if leading != known && leading.0 != Leader::Unknown {
-                tracing::info!(shard = %self.proposer.shard(), leader = ?leading.0, term = leading.1, "another term");
+                tracing::info!(shard = %self.proposer.shard(), leader = ?leading.0, term = leading.1, "leader elected");
                 self.proposer.retry(self.seams.clock.now());
             }
             known = leading;

@@ -538,7 +538,7 @@ pub enum NodeCommand {
     /// Move a node's homes and calls to others, and let it take none until `resume`
     #[command(
         after_help = "Example:\n  banyan node drain 2 && systemctl restart banyan && banyan node resume 2\n\n\
-        Nobody on the telephone notices. Waits until the node holds no floating home and no call."
+        Answered calls continue. Waits until the node holds no floating home and no call."
     )]
     Drain {
         /// Its id or name

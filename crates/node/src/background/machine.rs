@@ -85,7 +85,7 @@ fn check_time(
         supplies.clock_jumps.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(
             seconds = ahead_ms / 1_000,
-            "the machine's clock has jumped; calls do not depend on it"
+            "the machine's clock has jumped; calls in progress may be billed a wrong duration"
         );
     }
     (now, wall)
