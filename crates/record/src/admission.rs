@@ -1,0 +1,108 @@
+//! The first command of a call: its admission or its refusal.
+
+use bytes::Bytes;
+use machine::WallTime;
+use serde::{Deserialize, Serialize};
+use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use trunk::{Caller, Name, Party, Plan};
+
+use crate::{Facts, Flow, Ports};
+
+/// The admission of a call. Committed before the caller is sent 100.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub struct Admit {
+    /// The flow on which the INVITE arrived.
+    #[serde(index = 1)]
+    pub ingress: Flow,
+    /// The INVITE as received, at most 8 KiB: Vias, From, To, Call-ID, CSeq, Record-Route, Contact, offer.
+    #[serde(index = 2)]
+    pub invite: Bytes,
+    /// The key that identifies retransmissions and merged requests.
+    #[serde(index = 3)]
+    pub key: InviteKey,
+    /// Drawn once: Call-IDs, tags and branches of both legs follow from it.
+    #[serde(index = 4)]
+    pub seed: u64,
+    /// The calling party.
+    #[serde(index = 5)]
+    pub party: Party,
+    /// The targets to try, and the slots that the call needs.
+    #[serde(index = 6)]
+    pub plan: Plan,
+    /// The caller ID presented to the callee.
+    #[serde(index = 7)]
+    pub caller: Caller,
+    /// The CDR fields that describe the parties.
+    #[serde(index = 8)]
+    pub facts: Facts,
+    /// Emergency calls bypass limits.
+    #[serde(index = 9)]
+    pub emergency: bool,
+    /// RTP ports, where media is anchored.
+    #[serde(index = 10, skip_serializing_if = "Option::is_none")]
+    pub ports: Option<Ports>,
+    /// When the INVITE arrived, by the home's clock.
+    #[serde(index = 11)]
+    pub started_at: WallTime,
+    /// The nonce use that authenticated the caller; it is accepted only once (RFC 7616 §3.4).
+    #[serde(index = 12, skip_serializing_if = "Option::is_none")]
+    pub proof: Option<auth::Use>,
+}
+
+impl Admit {
+    /// The trunk that the call is billed on, and its account: the caller's, or the first that is called or forwards it.
+    pub fn billed_on(&self) -> Option<(&Name, Option<u8>)> {
+        let first = self.plan.targets.first();
+        let trunk =
+            std::iter::once(&self.party).chain(first.map(|target| &target.party)).find_map(
+                |party| match party {
+                    Party::Trunk { name, account } => Some((name, *account)),
+                    Party::Gateway { .. } => None,
+                },
+            );
+        trunk.or_else(|| Some((&first?.forwarded.as_ref()?.trunk, None)))
+    }
+}
+
+/// A call of an identified trunk that policy refuses: a CDR and nothing else.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub struct Refuse {
+    /// The key that identifies retransmissions of the INVITE.
+    #[serde(index = 1)]
+    pub key: InviteKey,
+    /// The calling party.
+    #[serde(index = 2)]
+    pub party: Party,
+    /// The tenant of the trunk.
+    #[serde(index = 3, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<Name>,
+    /// The CDR fields that describe the parties.
+    #[serde(index = 4)]
+    pub facts: Facts,
+    /// The final answer.
+    #[serde(index = 5)]
+    pub status: u16,
+    /// The reason as text, starting with the rule's name.
+    #[serde(index = 6)]
+    pub reason: String,
+    /// When the INVITE arrived.
+    #[serde(index = 7)]
+    pub started_at: WallTime,
+    /// As in `Admit`.
+    #[serde(index = 8, skip_serializing_if = "Option::is_none")]
+    pub proof: Option<auth::Use>,
+}
+
+/// The key that identifies an INVITE (RFC 3261 §8.2.2.2, §17.2.3).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct InviteKey {
+    /// Digest of Call-ID, From tag and CSeq.
+    pub dialog: u128,
+    /// Digest of the topmost Via's branch and sent-by.
+    pub branch: u64,
+}
+
+impl InviteKey {
+    /// The branch of a call that the API has placed. Its key is remembered for a day.
+    pub const PLACED: u64 = u64::MAX;
+}

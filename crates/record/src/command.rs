@@ -1,0 +1,168 @@
+//! The commands that a call proposes, and the outcomes of applying them.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use machine::WallTime;
+use serde::{Deserialize, Serialize};
+use trunk::Name;
+
+use crate::{
+    Admit, Attempt, CallId, Confirm, End, Identified, IvrState, Mark, PendingInvite, Progress, Refuse,
+    Rehome, Replacement, ServiceRecord, Side, TransferRecord, Update,
+};
+
+/// A change to an admitted call.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Change {
+    /// A further egress INVITE.
+    Attempt(Attempt),
+    /// An early dialog.
+    Progress(Box<Progress>),
+    /// The caller gave up; also before any 1xx came.
+    Cancel(WallTime),
+    /// The answer.
+    Confirm(Box<Confirm>),
+    /// The caller's ACK arrived, with the SDP answer to a delayed offer.
+    Acked(Option<Bytes>),
+    /// A leg changed.
+    Update(Box<Update>),
+    /// CSeqs up to this one may be used on a leg.
+    Advance(Side, u32),
+    /// The end.
+    End(Box<End>),
+    /// It goes on in another home.
+    Rehome(Box<Rehome>),
+    /// A new upper bound of an SRTP packet index.
+    Mark(Mark),
+    /// The IVR's current step.
+    Ivr(Box<IvrState>),
+    /// The tag header of the callee that answered.
+    Tagged(String),
+    /// A peer behind NAT is at this address now. Since version 14.
+    Moved(Side, SocketAddr),
+    /// The source address of a peer's media, if it differs from the address in its SDP. Since version 14.
+    Latched(Side, Option<SocketAddr>),
+    /// A warning for the CDR. Since version 14.
+    Warned(String),
+    /// The state of the call's transfers. Since version 14.
+    Transfers(Box<TransferRecord>),
+    /// A leg is replaced, and its slots are released. Since version 14.
+    Replace(Box<Replacement>),
+    /// The use of a nonce by an INVITE with Replaces. Since version 14.
+    Proof(auth::Use),
+    /// The results of slow lookups about the caller. Since version 14.
+    Identified(Box<Identified>),
+    /// The state of the call's recordings, listeners and orders. Since version 14.
+    Services(Box<ServiceRecord>),
+    /// A re-INVITE is being passed on; `None` once it is complete. Since version 15.
+    Reinvite(Option<Box<PendingInvite>>),
+}
+
+impl Change {
+    /// Whether only the main group can apply it: all nodes must see a caller in a queue, a recording, and the decision about an order.
+    pub fn concerns_all_nodes(&self) -> bool {
+        match self {
+            Change::Replace(_) | Change::Proof(_) | Change::Services(_) => true,
+            Change::Ivr(ivr) => ivr.queue.is_some(),
+            _ => false,
+        }
+    }
+}
+
+/// A command that a call proposes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum CallCommand {
+    /// Admit the call.
+    Admit(Arc<Admit>),
+    /// Record that it was refused.
+    Refuse(Box<Refuse>),
+    /// It changed.
+    Change(Change),
+}
+
+impl CallCommand {
+    /// Whether a message waits for the commit. Lazy commands join a later batch, at most 20 ms later.
+    pub fn is_urgent(&self) -> bool {
+        match self {
+            CallCommand::Admit(_) | CallCommand::Refuse(_) => true,
+            CallCommand::Change(change) => match change {
+                Change::Attempt(_) | Change::Cancel(_) | Change::Confirm(_) => true,
+                Change::Advance(..) | Change::Rehome(_) => true,
+                Change::Identified(_) | Change::Services(_) => true,
+                Change::Transfers(_) | Change::Replace(_) | Change::Proof(_) => true,
+                Change::Progress(progress) => progress.rseq.is_some(),
+                Change::Acked(sdp) => sdp.is_some(),
+                Change::Reinvite(pending) => pending.is_some(),
+                Change::Moved(..)
+                | Change::Latched(..)
+                | Change::Warned(_)
+                | Change::Update(_)
+                | Change::End(_)
+                | Change::Mark(_)
+                | Change::Ivr(_)
+                | Change::Tagged(_) => false,
+            },
+        }
+    }
+}
+
+/// The result of applying a command.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Outcome {
+    /// Admitted, or the attempt granted: its slots are held.
+    Target(u16),
+    /// A limit was reached. A refused Admit produces a CDR; a refused Attempt leaves the call unchanged.
+    Limited(Limited),
+    /// The same INVITE was admitted before, as this call.
+    Duplicate(CallId),
+    /// The same INVITE was refused before, with this status; the caller may not have received the response.
+    Refused(u16),
+    /// The same request arrived over another path: 482 (RFC 3261 §8.2.2.2).
+    Merged,
+    /// The caller's digest was used before: it is challenged again.
+    Replayed,
+    /// Applied.
+    Done,
+    /// The home's epoch or the call is gone; nothing was applied.
+    Stale,
+}
+
+/// The limit that refused a call or an attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Limited {
+    /// Which kind.
+    pub kind: LimitedBy,
+    /// The owner of the limit: a trunk or gateway, or a tenant for credit.
+    pub scope: Name,
+    /// Its value.
+    pub limit: u32,
+    /// Whether the full scope is the called side's.
+    pub egress: bool,
+    /// When the window allows again, in seconds (1–60), for the minute's rate.
+    pub retry_after_s: u32,
+}
+
+/// Kinds of limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LimitedBy {
+    /// Concurrent calls.
+    Concurrent,
+    /// Calls in a sliding minute.
+    Minute,
+    /// Calls in an hour.
+    Hour,
+    /// Calls in a day.
+    Day,
+    /// Calls in a week.
+    Week,
+    /// The credit of a tenant.
+    Credit,
+    /// A tenant with a credit limit calls a number that has no rate.
+    Unpriced,
+    /// What a tenant may spend in an hour. Since version 14, as is the next.
+    CapPerHour,
+    /// What it may spend in a day.
+    CapPerDay,
+}

@@ -1,0 +1,61 @@
+//! The stored position of a call in an IVR flow.
+
+use machine::ClusterTime;
+use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use trunk::Name;
+
+use crate::QueuePlace;
+
+/// The progress of a call in an IVR flow.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub struct IvrState {
+    /// The flow.
+    #[serde(index = 1)]
+    pub flow: Name,
+    /// The trunk whose call it is.
+    #[serde(index = 2)]
+    pub owner: Name,
+    /// At which of its steps.
+    #[serde(index = 3)]
+    pub step: u16,
+    /// The digits received in this step.
+    #[serde(index = 4)]
+    pub typed: String,
+    /// The number of earlier prompts for this input.
+    #[serde(index = 5)]
+    pub tries: u8,
+    /// The number of IVR flows that handled the call before this one.
+    #[serde(index = 6)]
+    pub flows: u8,
+    /// Whether a target is being dialled.
+    #[serde(index = 7)]
+    pub connecting: bool,
+    /// When this state began.
+    #[serde(index = 8)]
+    pub since: ClusterTime,
+    /// The caller's place, in a queue. Since version 14, as is the next.
+    #[serde(index = 9, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<Box<QueuePlace>>,
+    /// Present if there is no flow, because a voice bot is a target of the plan itself.
+    #[serde(index = 10, skip_serializing_if = "Option::is_none")]
+    pub without_flow: Option<()>,
+}
+
+impl IvrState {
+    /// A call that comes to a flow.
+    pub fn new(flow: Name, owner: Name) -> IvrState {
+        let (typed, since) = (String::new(), ClusterTime(0));
+        IvrState {
+            flow,
+            owner,
+            step: 0,
+            typed,
+            tries: 0,
+            flows: 0,
+            connecting: false,
+            since,
+            queue: None,
+            without_flow: None,
+        }
+    }
+}
