@@ -1,0 +1,121 @@
+//! SDP answers that the call builds or corrects itself, where the far side has given none that fits (RFC 3264 §6).
+
+use bytes::Bytes;
+use record::Side;
+use sdp::{Anchor, Codecs, Direction, Rewrite, Session, Streams};
+use smallvec::SmallVec;
+
+use crate::base::identity::Identity;
+use crate::media::Media;
+use crate::media::digits::{has_digits, takes_events};
+use crate::media::security::Said;
+use crate::wire::reject::{self, Answer};
+
+impl Media {
+    /// Rebuilds the answer that went, or should have gone, into the callee's ACK: a retransmitted 2xx needs it again.
+    pub fn restore_answer(&mut self, identity: &Identity, sdp: &Bytes) {
+        let offer = self.theirs(Side::Egress);
+        let answer = self.describe(identity, Side::Egress, sdp, Said::Answer(&offer));
+        self.sent(Side::Egress, answer.unwrap_or_default());
+    }
+
+    /// The answer to an offer that the far side accepted without usable SDP: built from its SDP `before` if that fits,
+    /// else accepting the whole offer.
+    pub fn assumed_answer(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        offer: &Bytes,
+        before: &Bytes,
+    ) -> Result<Bytes, Answer> {
+        let is_active =
+            |it: &Bytes| Session::parse(it).is_ok_and(|it| it.media().iter().any(sdp::Media::is_active));
+        match self.own_answer(identity, to, offer, before) {
+            Ok(answer) if is_active(&answer) => Ok(answer),
+            _ if self.ports.is_some() => self.own_answer(identity, to, offer, &[]),
+            _ => self.describe(identity, to, before, Said::Answer(offer)),
+        }
+    }
+
+    /// Answers an offer from `to`'s peer on behalf of the far side, with that side's streams, codecs and payload types.
+    /// `far` is empty if that side has sent no SDP; then everything allowed is accepted.
+    pub fn own_answer(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        offer: &Bytes,
+        far: &[u8],
+    ) -> Result<Bytes, Answer> {
+        let session = Session::parse(offer).map_err(|e| reject::malformed(format!("SDP: {e}")))?;
+        if self.ports.is_none() {
+            // Media is direct, and the new SDP cannot be sent to the other end.
+            return Err(Answer::new(491, "media.mode: the far side can't be asked yet"));
+        }
+        self.follow_family(identity, to, offer);
+        let narrowed = match Session::parse(far) {
+            Ok(far) => self.narrowed(identity, to, &far, Said::Answer(offer))?,
+            Err(_) => None,
+        };
+        let far = narrowed.as_deref().unwrap_or(far);
+        let translated =
+            Session::parse(far).ok().and_then(|far| self.translated(identity, to, &far, Said::Answer(offer)));
+        let far = Session::parse(translated.as_deref().unwrap_or(far)).ok();
+        let mut refused = self.refused_by(identity, to, &session)?;
+        let (mut directions, mut payloads) = (SmallVec::<[Direction; 2]>::new(), SmallVec::<[u8; 16]>::new());
+        for (index, media) in session.media().iter().enumerate() {
+            let theirs = far.as_ref().and_then(|far| far.media().get(index));
+            let theirs = theirs.filter(|theirs| theirs.is_active() && theirs.kind() == media.kind());
+            if far.is_some() && theirs.is_none() {
+                refused.insert(index);
+            }
+            let way = theirs.map_or(Direction::SendRecv, sdp::Media::direction);
+            let asked = media.direction();
+            directions.push(Direction::new(way.sends() && asked.receives(), way.receives() && asked.sends()));
+            let known: Option<SmallVec<[_; 8]>> = theirs.map(|theirs| theirs.codecs().collect());
+            payloads.extend(media.codecs().filter_map(|codec| {
+                if codec.is_telephone_event() {
+                    let is_had = takes_events(identity.settings(to)) && theirs.is_none_or(has_digits);
+                    return is_had.then_some(codec.payload);
+                }
+                let same = |it: &sdp::Codec<'_>| it.payload == codec.payload && it.is(codec.name);
+                known.as_ref().is_none_or(|known| known.iter().any(same)).then_some(codec.payload)
+            }));
+        }
+        let security = self.securities(identity, to, &session, Said::Answer(offer))?;
+        let (codecs, slow_fax) = (Codecs::Only(&payloads), identity.has_slow_fax());
+        let two_way = self.two_way(identity, to, directions.iter().copied(), Said::Answer(offer));
+        let directions = if two_way.is_empty() { directions } else { two_way };
+        let rewrite = Rewrite {
+            codecs,
+            security: &security,
+            refused,
+            directions: &directions,
+            slow_fax,
+            ..Rewrite::default()
+        };
+        self.write(identity, to, &session, rewrite)
+    }
+
+    /// An answer as the offer that its author got wants it: line by line, what it can't have refused. `None`: it answers
+    /// something else. With direct media it is the other end's business.
+    pub fn fit(&self, offer: &[u8], answer: Bytes) -> Option<Bytes> {
+        if self.ports.is_none() || answer.is_empty() || offer.is_empty() {
+            return Some(answer);
+        }
+        let fitted = match (sdp::Session::parse(offer), sdp::Session::parse(&answer)) {
+            (Ok(offer), Ok(read)) => sdp::fitted(&offer, &read).ok()?,
+            _ => return None,
+        };
+        Some(fitted.map_or(answer, Bytes::from))
+    }
+
+    /// An answer that rejects every stream of an offer (RFC 3261 §13.2.1, RFC 3264 §6).
+    pub fn refuse_all(&self, identity: &Identity, offer: &[u8]) -> Option<Vec<u8>> {
+        let session = Session::parse(offer).ok()?;
+        let mut refused = Streams::default();
+        (0..session.media().len()).for_each(|index| refused.insert(index));
+        let anchor = Some(Anchor { address: self.addresses(identity, Side::Egress).1, ports: &[] });
+        let origin = Some(self.origin(identity, Side::Egress, 1));
+        session.rewritten(&Rewrite { origin, anchor, refused, ..Rewrite::default() }).ok()
+    }
+}

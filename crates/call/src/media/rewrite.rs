@@ -1,0 +1,218 @@
+//! Rewrites the SDP of one side for the other side (RFC 3264).
+
+use bytes::Bytes;
+use record::Side;
+use sdp::{Codecs, Rewrite, RewriteError, Session, Streams};
+use smallvec::SmallVec;
+
+use crate::base::identity::Identity;
+use crate::media::digits::{Events, without_events};
+use crate::media::security::{Said, is_secured_as};
+use crate::media::{Media, Negotiation};
+use crate::wire::allowed::Choice;
+use crate::wire::reject::{self, Answer};
+use crate::wire::sdp_lines::{continued, has_fax, lines_of_media};
+
+impl Media {
+    /// Rewrites the far side's SDP for `to`: our ports, the far side's codecs. An offer is cut to what both parties
+    /// allow; an answer is not. SRTP follows the leg's own settings.
+    pub fn describe(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        body: &Bytes,
+        said: Said<'_>,
+    ) -> Result<Bytes, Answer> {
+        if let Said::Answer(offer) = said {
+            self.follow_family(identity, to, offer);
+        }
+        self.described_as(identity, to, body, (said, true))
+    }
+
+    /// An offer of the far side's own codecs, or else of those that the relay can transcode them to.
+    pub fn offer_natively(&mut self, identity: &Identity, to: Side, body: &Bytes) -> Result<Bytes, Answer> {
+        self.described_as(identity, to, body, (Said::Offer, false))
+            .or_else(|_| self.describe(identity, to, body, Said::Offer))
+    }
+
+    fn described_as(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        body: &Bytes,
+        how: (Said<'_>, bool),
+    ) -> Result<Bytes, Answer> {
+        let ours = self.rewrite(identity, to, body, how)?;
+
+        // After a transfer the far side's origin is another, and the peer's session goes on (RFC 3264 §8).
+        Ok(if self.is_spliced(identity) { continued(&self.ours(to), ours) } else { ours })
+    }
+
+    fn rewrite(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        body: &Bytes,
+        (said, may_translate): (Said<'_>, bool),
+    ) -> Result<Bytes, Answer> {
+        let is_limited = || matches!(said, Said::Offer) && !identity.allowed(to, false).is_everything();
+        if body.is_empty()
+            || (self.ports.is_none() && !is_limited() && !(identity.has_slow_fax() && has_fax(body)))
+        {
+            return Ok(body.clone()); // Direct media: there is nothing to change.
+        }
+        let session = Session::parse(body).map_err(|e| reject::malformed(format!("SDP: {e}")))?;
+        if let Some(body) = self.as_many_lines(to, &session, said) {
+            return self.rewrite(identity, to, &body, (said, may_translate));
+        }
+        let narrowed = self.narrowed(identity, to, &session, said)?;
+        let narrowed = narrowed.as_deref().and_then(|it| Session::parse(it).ok());
+        match &narrowed {
+            Some(narrowed) => {
+                self.translate_and_rewrite(identity, to, (body, narrowed), (said, may_translate))
+            }
+            None => self.translate_and_rewrite(identity, to, (body, &session), (said, may_translate)),
+        }
+    }
+
+    fn translate_and_rewrite(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        (body, session): (&Bytes, &Session<'_>),
+        (said, may_translate): (Said<'_>, bool),
+    ) -> Result<Bytes, Answer> {
+        let translated = (may_translate && self.ports.is_some())
+            .then(|| self.translated(identity, to, session, said))
+            .flatten();
+        let parsed = translated.as_deref().and_then(|it| Session::parse(it).ok());
+        self.is_recoding |= parsed.is_some() && matches!(said, Said::Offer) && self.offers().is_some();
+        match &parsed {
+            Some(translated) => self.rewrite_session(identity, to, (body, translated), (said, true)),
+            None => self.rewrite_session(identity, to, (body, session), (said, false)),
+        }
+    }
+
+    /// `session` is `body`, narrowed or translated where that is needed.
+    fn rewrite_session(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        (body, session): (&Bytes, &Session<'_>),
+        (said, is_translated): (Said<'_>, bool),
+    ) -> Result<Bytes, Answer> {
+        let allowed = identity.allowed(to, self.ports.is_some());
+        let limited = matches!(said, Said::Offer) && !allowed.is_everything();
+        let slow_fax = identity.has_slow_fax() && has_fax(body);
+        let mut refused = match said {
+            Said::Offer if self.ports.is_some() => self.refused_by(identity, to.other(), session)?,
+            _ => Streams::default(),
+        };
+        if limited {
+            allowed.refuse_fax(session, &mut refused)?;
+        }
+        let security = match self.ports {
+            Some(_) => self.securities(identity, to, session, said)?,
+            None => SmallVec::new(), // Direct media: keys go from end to end.
+        };
+        let events = match self.ports {
+            Some(_) => Events::of(identity, to, session, said, |clock_rate| {
+                self.events_told(to, clock_rate).flatten()
+            }),
+            None => Events::AsTheyAre,
+        };
+        let is_same = |ours: &Bytes| {
+            is_secured_as(ours, &security) && events.are_in(session.body(), ours) && stands_for(ours, session)
+        };
+        if let Some(same) = self.described_before(identity, to, body).filter(is_same) {
+            return Ok(same);
+        }
+        let choice = match (limited, events) {
+            _ if is_translated => Choice::All,
+            (true, _) => allowed.choose(session),
+            (false, Events::Unsaid) => Choice::These(without_events(session)),
+            (false, _) => Choice::All,
+        };
+        if self.ports.is_none() && matches!(choice, Choice::All) && refused.is_empty() && !slow_fax {
+            return Ok(body.clone());
+        }
+        let codecs = match &choice {
+            Choice::All => Codecs::Keep,
+            Choice::These(payloads) => Codecs::Only(payloads),
+            Choice::InOrder(list) => Codecs::Prefer(list),
+        };
+        let directions = self.two_way(identity, to, session.media().iter().map(sdp::Media::direction), said);
+        let rewrite = Rewrite {
+            codecs,
+            security: &security,
+            refused,
+            slow_fax,
+            directions: &directions,
+            events: events.added(),
+            ..Rewrite::default()
+        };
+        self.write(identity, to, session, rewrite)
+    }
+
+    /// Writes an SDP for a side: with the next version and our ports, where media is anchored.
+    pub(super) fn write(
+        &mut self,
+        identity: &Identity,
+        to: Side,
+        session: &Session<'_>,
+        rewrite: Rewrite<'_>,
+    ) -> Result<Bytes, Answer> {
+        let version = self.next_version(to);
+        let anchor = self.anchor(identity, to);
+        match session.rewritten(&Rewrite {
+            origin: anchor.map(|_| self.origin(identity, to, version)),
+            anchor,
+            ..rewrite
+        }) {
+            Ok(bytes) => Ok(bytes.into()),
+            Err(RewriteError::NoCommonCodec) => Err(reject::no_common_codec(session)),
+            Err(other) => Err(reject::media(format!("media.ports: {other}"))),
+        }
+    }
+
+    /// The far side's SDP with its `m=` lines adjusted, if needed: an answer has no more lines than the offer (RFC 3264
+    /// §6), a new offer no fewer than the session had (§8).
+    fn as_many_lines(&self, to: Side, theirs: &Session<'_>, said: Said<'_>) -> Option<Bytes> {
+        self.ports.as_ref()?;
+        match said {
+            Said::Answer(offer) => {
+                if theirs.media().len() <= lines_of_media(offer) {
+                    return None; // Most answer what there is, and the offer need not be read for that.
+                }
+                let offered = Session::parse(offer).ok()?.media().len();
+                (theirs.media().len() > offered).then(|| Bytes::copy_from_slice(theirs.first(offered)))
+            }
+            Said::Offer => {
+                let before = Session::parse(&self.described(to)?.ours).ok()?;
+                sdp::continued(theirs, &before).map(Bytes::from)
+            }
+        }
+    }
+
+    /// Reuses our previous SDP if the far side's is unchanged, so that the version stays the same (RFC 3264 §8).
+    fn described_before(&self, identity: &Identity, to: Side, body: &[u8]) -> Option<Bytes> {
+        let (theirs, ours) = match &self.negotiation {
+            Negotiation::Agreed(agreed) => (&agreed.of(to.other()).theirs, &agreed.of(to).ours),
+            Negotiation::Open(offers) if to == Side::Ingress => {
+                let early = offers.early.iter().find(|session| session.callee == body)?;
+                (&early.callee, &early.to_caller)
+            }
+            Negotiation::Open(_) => return None,
+        };
+        (theirs == body && !ours.is_empty() && !self.is_spliced(identity)).then(|| ours.clone())
+    }
+}
+
+/// Whether our SDP has the same streams as the far side's; an assumed answer may not.
+fn stands_for(ours: &[u8], theirs: &Session<'_>) -> bool {
+    let Ok(ours) = Session::parse(ours) else { return true };
+    ours.media().iter().zip(theirs.media()).filter(|(ours, _)| ours.is_active()).all(|(ours, theirs)| {
+        let has_codec = ours.payloads().next().is_none_or(|first| theirs.payloads().any(|it| it == first));
+        (ours.kind(), ours.direction()) == (theirs.kind(), theirs.direction()) && has_codec
+    })
+}

@@ -1,0 +1,72 @@
+//! The `o=` line that each side sees, and its version, which must rise across takeovers (RFC 3264 §8).
+
+use bytes::Bytes;
+use machine::ClusterTime;
+use record::{CallRecord, Side};
+use sdp::Origin;
+
+use crate::base::identity::Identity;
+use crate::media::Media;
+use crate::wire::sdp_lines::{o_version, under_version};
+
+/// More SDP versions than any callee sends while it rings.
+const UNKNOWN_VERSIONS: u64 = 64;
+/// More milliseconds than a callee rings; those of 200 attempts fit into 31 bits.
+const VERSIONS_OF_AN_ATTEMPT: u64 = 10_000_000;
+
+impl Media {
+    /// The `o=` line that a side sees.
+    pub(super) fn origin(&self, identity: &Identity, to: Side, version: u64) -> Origin {
+        let known = *self.origins.of(to);
+        Origin {
+            id: identity.id().0 & 0x7FFF_FFFF_FFFF,
+            version,
+            address: known.unwrap_or_else(|| self.addresses(identity, to).1),
+        }
+    }
+
+    /// The next version of a side's `o=` line.
+    pub(super) fn next_version(&mut self, side: Side) -> u64 {
+        *self.versions.of_mut(side) += 1;
+        *self.versions.of(side)
+    }
+
+    /// Skips `o=` versions that the previous owner may have sent without committing them.
+    pub(super) fn skip_versions(&mut self, side: Side) {
+        *self.versions.of_mut(side) += UNKNOWN_VERSIONS;
+    }
+
+    /// The SDP sent to the callee, with the highest `o=` version that the callee may have received. A new owner of the
+    /// answered call continues from that version.
+    pub(super) fn numbered(&self, ours: Bytes) -> Bytes {
+        if self.versions.egress > o_version(&ours) {
+            under_version(&ours, self.versions.egress)
+        } else {
+            ours
+        }
+    }
+
+    /// Raises the `o=` versions by the time since the attempt began, above any that were sent uncommitted. The caller's
+    /// rises across attempts. The callee's stays until it has sent SDP, since its INVITE may be resent unchanged.
+    pub fn pass_versions(&mut self, record: &CallRecord, time: ClusterTime) {
+        let passed = u64::try_from(time.since(record.moments.attempt).as_millis()).unwrap_or_default();
+        let before = u64::from(record.attempt) * VERSIONS_OF_AN_ATTEMPT;
+        self.versions.ingress = self.versions.ingress.max(before + passed);
+        if self.offers().is_none() || self.early().iter().any(|session| !session.callee.is_empty()) {
+            self.versions.egress = self.versions.egress.max(passed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_version_of_a_description_changes() {
+        let body = Bytes::from_static(b"v=0\r\no=- 7 1 IN IP4 192.0.2.1\r\ns=-\r\nt=0 0\r\n");
+        let other: &[u8] = b"v=0\r\no=- 7 65 IN IP4 192.0.2.1\r\ns=-\r\nt=0 0\r\n";
+        assert_eq!(under_version(&body, 65), other);
+        assert_eq!((o_version(&body), o_version(other)), (1, 65));
+    }
+}
