@@ -3,21 +3,28 @@
 #![allow(clippy::unwrap_used, clippy::panic)] // What fails here fails a test.
 #![allow(dead_code)] // Each test file plays a part of it.
 
+mod commits;
+mod messages;
+mod resources;
+mod stages;
+
 use std::collections::VecDeque;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use call::{
-    Arrival, Call, CallCommand, CallId, CallRecord, Cdr, Change, Context, Epoch, Event, Flow, HomeId,
-    Incarnation, Input, NodeId, Outcome, Output, Ports, Secret, TakePorts,
+    Arrival, Call, CallCommand, CallId, CallRecord, Cdr, Context, Epoch, Event, Flow, HomeId, Incarnation,
+    Input, Output, Ports, TakePorts,
 };
 use machine::{ClusterTime, Instant, WallTime};
 use sip::{Framing, OwnedMessage};
-use trunk::{
-    Gateway, Name, Number, Party, Region, Resource, Resources, SipTarget, TargetSpec, Transport, Trunk,
-};
+use trunk::{Gateway, Name, Party, Resource, Resources, SipTarget, Transport, Trunk};
+
+use self::resources::{context, desk, resources};
+#[allow(unused_imports)] // Each program that includes this module uses a part of it.
+pub use self::{commits::name_of, messages::*, stages::*};
 
 /// The caller's address (RFC 5737).
 pub const CALLER: &str = "192.0.2.1:5060";
@@ -29,12 +36,6 @@ pub const SECOND: &str = "198.51.100.2:5060";
 pub const OURS: &str = "203.0.113.1:5060";
 /// Another home's.
 pub const ELSEWHERE: &str = "203.0.113.2:5060";
-
-/// The caller's offer and the callee's answer.
-pub const OFFER: &str = "v=0\r\no=a 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n\
-    m=audio 4000 RTP/AVP 8 0 101\r\na=rtpmap:101 telephone-event/8000\r\n";
-pub const ANSWER: &str = "v=0\r\no=b 1 1 IN IP4 198.51.100.1\r\ns=-\r\nc=IN IP4 198.51.100.1\r\nt=0 0\r\n\
-    m=audio 6000 RTP/AVP 8\r\n";
 
 /// A home's ports: from `first` for the caller and 10,000 above for the callee.
 #[derive(Clone, Copy)]
@@ -58,44 +59,6 @@ impl TakePorts for HomePorts {
 
     fn awaits_calls(&self) -> bool {
         self.awaits
-    }
-}
-
-/// A message that the call sent.
-#[derive(Clone, Debug)]
-pub struct Sent {
-    pub to: SocketAddr,
-    /// Our address.
-    pub from: SocketAddr,
-    /// On which connection; 0: any.
-    pub connection: u64,
-    pub text: String,
-    message: OwnedMessage,
-}
-
-impl Sent {
-    /// A message sent to a peer.
-    pub fn of(to: SocketAddr, bytes: &Bytes) -> Sent {
-        let message = OwnedMessage::parse(bytes.clone(), Framing::Datagram)
-            .unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(bytes)));
-        let from = OURS.parse().unwrap();
-        Sent { to, from, connection: 0, text: String::from_utf8_lossy(bytes).into_owned(), message }
-    }
-
-    /// The first line.
-    pub fn start(&self) -> &str {
-        self.text.split("\r\n").next().unwrap_or_default()
-    }
-
-    /// The value of a header.
-    pub fn get(&self, name: &str) -> String {
-        let view = self.message.view();
-        view.find(name.as_bytes()).map(|v| String::from_utf8_lossy(v).into_owned()).unwrap_or_default()
-    }
-
-    /// The body.
-    pub fn body(&self) -> String {
-        String::from_utf8_lossy(self.message.view().body()).into_owned()
     }
 }
 
@@ -145,24 +108,6 @@ pub struct World {
     pub attached: usize,
 }
 
-/// No account is registered, and every node supports IVR flows.
-#[derive(Debug)]
-struct Modern;
-
-impl trunk::Bindings for Modern {
-    fn of(&self, _: &Name, _: u8) -> Option<trunk::Registered> {
-        None
-    }
-
-    fn is_down(&self, _: &SipTarget) -> bool {
-        false
-    }
-
-    fn runs_flows(&self) -> bool {
-        true
-    }
-}
-
 /// The calling party.
 pub fn party() -> Party {
     Party::Trunk { name: Name::new("pbx").unwrap(), account: None }
@@ -172,63 +117,6 @@ pub fn party() -> Party {
 pub fn flow(from: &str) -> Flow {
     let at = |text: &str| text.parse().unwrap();
     Flow { transport: Transport::Udp, local: at(OURS), remote: at(from), connection: 0 }
-}
-
-fn resources(change: impl Fn(&mut Trunk, &mut Gateway)) -> Resources {
-    let mut resources = Resources::default();
-    let mut trunk = Trunk::new(Name::new("pbx").unwrap());
-    trunk.caller_ids = vec!["+31201234567".into()];
-    let mut first = Gateway::new(Name::new("carrier-a").unwrap());
-    first.targets = vec![SipTarget::parse("sip:198.51.100.1:5060").unwrap()];
-    change(&mut trunk, &mut first);
-    let mut second = Gateway::new(Name::new("carrier-b").unwrap());
-    second.targets = vec![SipTarget::parse("sip:198.51.100.2:5060").unwrap()];
-    second.priority = 20;
-    let gateway = |gateway| Resource::Gateway(Box::new(gateway));
-    let region = |name: &str, published: &[&str]| {
-        let published: Vec<IpAddr> = published.iter().map(|at| at.parse().unwrap()).collect();
-        let name = Name::new(name).unwrap();
-        Resource::Region(Region { name, signalling: published.clone(), media: published })
-    };
-    let regions = [region("here", &["203.0.113.1"]), region("elsewhere", &["203.0.113.2"])];
-    let regions = regions.into_iter().filter(|_| trunk.region.is_some());
-    let set =
-        regions.chain([Resource::Trunk(Box::new(trunk.clone())), gateway(first), gateway(second)]).collect();
-    resources.apply(set).unwrap();
-    resources
-}
-
-/// The trunk `desk`, whose number is called: its telephone is the callee, and the second callee stands in for it.
-fn desk(change: impl Fn(&mut Trunk)) -> Resources {
-    let target = |text: &str| TargetSpec::parse(text).unwrap();
-    let mut pbx = Trunk::new(Name::new("pbx").unwrap());
-    pbx.caller_ids = vec!["+31201234567".into()];
-    let mut desk = Trunk::new(Name::new("desk").unwrap());
-    desk.settings.delivery.targets = vec![target("sip:198.51.100.1:5060")];
-    desk.settings.delivery.failover = vec![target("sip:queue@198.51.100.2:5060")];
-    change(&mut desk);
-    if desk.name == pbx.name {
-        pbx = Trunk { caller_ids: pbx.caller_ids, ..desk.clone() };
-    }
-    let number = Number::new(Name::new("+31301111111").unwrap(), desk.name.clone());
-    let trunk = |trunk| Resource::Trunk(Box::new(trunk));
-    let mut resources = Resources::default();
-    let trunks = if desk.name == pbx.name { vec![pbx] } else { vec![pbx, desk] };
-    let number = std::iter::once(Resource::Number(number));
-    resources.apply(trunks.into_iter().map(trunk).chain(number).collect()).unwrap();
-    resources
-}
-
-/// The caller's INVITE.
-pub fn invite(body: &str, extra: &str) -> String {
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/sdp\r\n" };
-    format!(
-        "INVITE sip:+31301111111@203.0.113.1 SIP/2.0\r\nVia: SIP/2.0/UDP 192.0.2.1:5060;branch=z9hG4bKa1\r\n\
-         Max-Forwards: 70\r\nFrom: \"Al\" <sip:+31201234567@192.0.2.1>;tag=a1\r\nTo: <sip:+31301111111@203.0.113.1>\r\n\
-         Call-ID: call-a\r\nCSeq: 1 INVITE\r\nContact: <sip:al@192.0.2.1:5060>\r\n{extra}{kind}\
-         Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    )
 }
 
 impl World {
@@ -295,34 +183,6 @@ impl World {
         World::begun(party(), source, invite, resources, proof, transports)
     }
 
-    fn context(resources: Resources, transports: &[Transport]) -> Context {
-        let ours = transports.iter().map(|transport| (*transport, OURS.parse().unwrap()));
-        // The home has a second interface if a trunk names one.
-        let inside = resources.trunks.values().any(|it| it.access.interface.is_some()).then(|| {
-            call::Interface { name: Name::new("inside").ok(), ..call::Interface::plain([10, 0, 0, 1].into()) }
-        });
-        Context {
-            home: HomeId(0),
-            epoch: Epoch(1),
-            resources: Arc::new(resources),
-            bindings: Arc::new(Modern),
-            seal: Arc::new(auth::Seal::new(&[7; 16])),
-            secret: Secret::new([7; 16]),
-            signing: Arc::new(None),
-            domain: "sbc.example".into(),
-            addresses: ours
-                .chain(inside.iter().map(|it| (Transport::Udp, (it.bound, 5060).into())))
-                .collect(),
-            fallback: None,
-            times: transaction::Times::default(),
-            interfaces: [call::Interface::plain("203.0.113.1".parse().unwrap())]
-                .into_iter()
-                .chain(inside)
-                .collect(),
-            keeps_regions: true,
-        }
-    }
-
     pub fn begun(
         party: Party,
         source: &str,
@@ -331,7 +191,7 @@ impl World {
         proof: Option<call::Proof>,
         transports: &[Transport],
     ) -> World {
-        let context = Arc::new(World::context(resources, transports));
+        let context = Arc::new(context(resources, transports));
         let (now, wall) = (Instant::ZERO, WallTime(1_000_000));
         let arrival = Arrival {
             invite: OwnedMessage::parse(Bytes::from(invite.to_owned()), Framing::Datagram).unwrap(),
@@ -418,89 +278,6 @@ impl World {
         self.pump();
     }
 
-    /// Commits the oldest proposal.
-    pub fn commit(&mut self) {
-        let command = self.proposed.pop_front().expect("a proposal is in flight");
-        let outcome = self.apply(command);
-        self.input(Input::Applied(outcome));
-    }
-
-    /// Commits until nothing is proposed.
-    pub fn commit_all(&mut self) {
-        while !self.proposed.is_empty() {
-            self.commit();
-        }
-    }
-
-    fn grant(&self, from: u16, targets: usize) -> Option<u16> {
-        (from..targets as u16).find(|t| self.free.get(usize::from(*t)).copied().unwrap_or(false))
-    }
-
-    fn apply(&mut self, command: CallCommand) -> Outcome {
-        let node = NodeId(1);
-        self.committed.push(name_of(&command));
-        if self.record.is_none() && matches!(command, CallCommand::Change(_)) {
-            return Outcome::Stale; // The call is over.
-        }
-        match command {
-            CallCommand::Admit(admit) => {
-                let Some(target) = self.grant(0, admit.plan.targets.len()) else {
-                    let limited = self.limited();
-                    self.cdrs.push(Cdr::limited(
-                        self.call.id(),
-                        &admit,
-                        &limited,
-                        &self.context.resources,
-                        node,
-                    ));
-                    return Outcome::Limited(limited);
-                };
-                let record =
-                    CallRecord::admitted(self.call.id(), HomeId(0), Epoch(1), admit, target, self.time);
-                self.record = Some(record);
-                Outcome::Target(target)
-            }
-            CallCommand::Refuse(refuse) => {
-                self.cdrs.push(Cdr::refused(self.call.id(), &refuse, node));
-                Outcome::Done
-            }
-            CallCommand::Change(change) => {
-                let record = self.record.as_ref().expect("an admitted call");
-                let granted = match &change {
-                    Change::Attempt(a) => {
-                        self.grant(a.from_target, a.admit(&record.admit).plan.targets.len())
-                    }
-                    _ => None,
-                };
-                let record = self.record.as_mut().expect("an admitted call");
-                if let Change::End(end) = &change {
-                    let cdr = Cdr::ended(record, end, None, (node, node));
-                    let forwarding = Cdr::forwarding(record, &cdr, true);
-                    self.cdrs.push(cdr);
-                    self.cdrs.extend(forwarding);
-                    self.record = None;
-                    return Outcome::Done;
-                }
-                record.apply(&change, granted, self.time);
-                match (change, granted) {
-                    (Change::Attempt(_), Some(target)) => Outcome::Target(target),
-                    (Change::Attempt(_), None) => Outcome::Limited(self.limited()),
-                    _ => Outcome::Done,
-                }
-            }
-        }
-    }
-
-    fn limited(&self) -> call::Limited {
-        call::Limited {
-            kind: call::LimitedBy::Concurrent,
-            scope: Name::new("carrier-a").unwrap(),
-            limit: 1,
-            egress: true,
-            retry_after_s: 0,
-        }
-    }
-
     fn pump(&mut self) {
         while let Some(output) = self.call.poll_output() {
             match output {
@@ -561,12 +338,6 @@ impl World {
         }
     }
 
-    /// Rejects the oldest proposal as stale: the home or the call has another owner.
-    pub fn refuse_as_stale(&mut self) {
-        self.proposed.pop_front().expect("a proposal is in flight");
-        self.input(Input::Applied(Outcome::Stale));
-    }
-
     /// The first lines of all that was sent, in order; the queue is empty then.
     pub fn starts(&mut self) -> Vec<String> {
         self.sent.drain(..).map(|sent| sent.start().to_owned()).collect()
@@ -618,14 +389,6 @@ impl World {
         self.adopt_at(address);
     }
 
-    fn apply_first(&mut self, count: usize) {
-        for _ in 0..count {
-            if let Some(command) = self.proposed.pop_front() {
-                self.apply(command);
-            }
-        }
-    }
-
     /// The node dies here; a successor has the record and nothing else.
     pub fn take_over(&mut self) {
         self.proposed.clear();
@@ -654,135 +417,4 @@ impl World {
         self.record.as_mut().expect("a live call").adopt(home, Epoch(1));
         self.take_over();
     }
-}
-
-/// The name of a command.
-pub fn name_of(command: &CallCommand) -> &'static str {
-    match command {
-        CallCommand::Admit(_) => "Admit",
-        CallCommand::Refuse(_) => "Refuse",
-        CallCommand::Change(change) => match change {
-            Change::Attempt(_) => "Attempt",
-            Change::Progress(_) => "Progress",
-            Change::Cancel(_) => "Cancel",
-            Change::Confirm(_) => "Confirm",
-            Change::Acked(_) => "Acked",
-            Change::Update(_) => "Update",
-            Change::Advance(..) => "Advance",
-            Change::End(_) => "End",
-            Change::Rehome(_) => "Rehome",
-            Change::Mark(_) => "Mark",
-            Change::Ivr(_) => "Ivr",
-            Change::Tagged(_) => "Tagged",
-            Change::Identified(_) => "Identified",
-            Change::Reinvite(Some(_)) => "Reinvite",
-            Change::Reinvite(None) => "ReinviteDone",
-            Change::Moved(..) => "Moved",
-            Change::Latched(..) => "Latched",
-            Change::Warned(_) => "Warned",
-            Change::Transfers(_) => "Transfers",
-            Change::Replace(_) => "Replace",
-            Change::Proof(_) => "Proof",
-            Change::Services(_) => "Services",
-        },
-    }
-}
-
-/// A callee's response to one of our requests.
-pub fn response(request: &Sent, status: &str, tag: &str, extra: &str, body: &str) -> String {
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/sdp\r\n" };
-    let tag = if request.get("To").contains(";tag=") || tag.is_empty() {
-        String::new()
-    } else {
-        format!(";tag={tag}")
-    };
-    format!(
-        "SIP/2.0 {status}\r\nVia: {}\r\nFrom: {}\r\nTo: {}{tag}\r\nCall-ID: {}\r\nCSeq: {}\r\n\
-         {extra}{kind}Content-Length: {}\r\n\r\n{body}",
-        request.get("Via"),
-        request.get("From"),
-        request.get("To"),
-        request.get("Call-ID"),
-        request.get("CSeq"),
-        body.len()
-    )
-}
-
-/// A request of the caller inside its dialog, made from the 200 (or 18x) that it got.
-pub fn from_caller(ok: &Sent, method: &str, cseq: u32, body: &str) -> String {
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/sdp\r\n" };
-    format!(
-        "{method} sip:203.0.113.1:5060 SIP/2.0\r\nVia: SIP/2.0/UDP 192.0.2.1:5060;branch=z9hG4bK{method}{cseq}\r\n\
-         Max-Forwards: 70\r\nFrom: {}\r\nTo: {}\r\nCall-ID: {}\r\nCSeq: {cseq} {method}\r\n\
-         Contact: <sip:al@192.0.2.1:5060>\r\n{kind}Content-Length: {}\r\n\r\n{body}",
-        ok.get("From"),
-        ok.get("To"),
-        ok.get("Call-ID"),
-        body.len()
-    )
-}
-
-/// The caller's PRACK of an 18x to its INVITE, whose number is 1.
-pub fn prack(early: &Sent, cseq: u32, body: &str) -> String {
-    with_lines(&from_caller(early, "PRACK", cseq, body), &format!("RAck: {} 1 INVITE\r\n", early.get("RSeq")))
-}
-
-/// A request of the callee inside its dialog, made from the INVITE that it got.
-pub fn from_callee(invite: &Sent, tag: &str, method: &str, cseq: u32, body: &str) -> String {
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/sdp\r\n" };
-    format!(
-        "{method} sip:203.0.113.1:5060 SIP/2.0\r\nVia: SIP/2.0/UDP 198.51.100.1:5060;branch=z9hG4bKb{method}{cseq}\r\n\
-         Max-Forwards: 70\r\nFrom: {};tag={tag}\r\nTo: {}\r\nCall-ID: {}\r\nCSeq: {cseq} {method}\r\n\
-         Contact: <sip:bo@198.51.100.1:5060>\r\n{kind}Content-Length: {}\r\n\r\n{body}",
-        invite.get("To"),
-        invite.get("From"),
-        invite.get("Call-ID"),
-        body.len()
-    )
-}
-
-/// The callee's Contact.
-pub const CONTACT: &str = "Contact: <sip:bo@198.51.100.1:5060>\r\n";
-
-/// The second callee's Contact.
-pub const SECOND_CONTACT: &str = "Contact: <sip:cy@198.51.100.2:5060>\r\n";
-
-/// The INVITE is out. Gives it.
-pub fn invited(w: &mut World) -> Sent {
-    w.commit();
-    w.expect(CALLER, "SIP/2.0 100");
-    w.expect(CALLEE, "INVITE")
-}
-
-/// The callee `b1` rings. Gives the INVITE.
-pub fn ringing(w: &mut World) -> Sent {
-    let invite = invited(w);
-    w.receive(CALLEE, &response(&invite, "180 Ringing", "b1", CONTACT, ""));
-    w.expect(CALLER, "SIP/2.0 180");
-    w.commit_all();
-    invite
-}
-
-/// The callee answered, and the caller has not acknowledged. Gives the INVITE and the caller's 200.
-pub fn picked_up(w: &mut World) -> (Sent, Sent) {
-    let invite = ringing(w);
-    w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
-    w.commit_all();
-    w.expect(CALLEE, "ACK");
-    let ok = w.expect(CALLER, "SIP/2.0 200");
-    (invite, ok)
-}
-
-/// The call is up. Gives the INVITE and the caller's 200.
-pub fn connected(w: &mut World) -> (Sent, Sent) {
-    let (invite, ok) = picked_up(w);
-    w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
-    w.commit_all();
-    w.expect_silence();
-    (invite, ok)
-}
-
-/// With further header lines.
-pub fn with_lines(message: &str, lines: &str) -> String {
-    message.replacen("Max-Forwards", &format!("{lines}Max-Forwards"), 1)
 }
