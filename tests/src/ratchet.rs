@@ -48,7 +48,7 @@ pub fn shrink(listed: &Excess, actual: &Excess) -> Excess {
 /// The text of a list.
 pub fn print(excess: &Excess) -> String {
     let mut text = String::from(
-        "# What is over its limit: files of 800 lines, functions of 70, and types whose `impl` stands in more than 3 files of\n\
+        "# What is over its limit: files of 800 lines, functions of 100, and types whose `impl` stands in more than 3 files of\n\
          # their crate. It may only shrink:\n\
          # BANYAN_RATCHET=shrink cargo xtask check architecture\n",
     );

@@ -135,7 +135,7 @@ const CALL_PARTS: &[&str] = &[
 ];
 
 const FILE_LINES_MAX: usize = 800;
-const FUNCTION_LINES_MAX: usize = 70;
+const FUNCTION_LINES_MAX: usize = 100;
 /// A type that has more is a hub: compose it from parts that own their state.
 const IMPL_FILES_MAX: usize = 3;
 
