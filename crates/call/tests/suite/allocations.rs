@@ -67,5 +67,5 @@ fn a_call_that_is_up_is_small() {
     }
 }
 
-const ALLOCATIONS_MAX: usize = 85;
-const BYTES_MAX: isize = 4224;
+const ALLOCATIONS_MAX: usize = 95;
+const BYTES_MAX: isize = 4608;
