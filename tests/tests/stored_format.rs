@@ -8,7 +8,7 @@ use std::fs;
 use tests::source::{self, Source};
 
 /// The `apply_version` of the last release.
-const RELEASED: u32 = 14;
+const RELEASED: u32 = 15;
 
 /// Where the types of log entries, snapshots, backups and Raft frames are declared.
 const FOLDERS: &[&str] = &[
@@ -66,7 +66,7 @@ fn additions_need_a_new_version_and_changes_are_refused() {
         ("B,", "B,\n C,", [false, true]),
         ("n: u8,", "n: u8,\n #[serde(index = 2, skip_serializing_if = \"f\")]\n m: u8,", [false, true]),
         ("Any;", "Any;\n 2 t: u8 = 0, Any, since 999;", [false, true]),
-        ("Any;", "Any;\n 2 t: u8 = 0, Any, since 14;", [false, false]),
+        ("Any;", "Any;\n 2 t: u8 = 0, Any, since 15;", [false, false]),
         ("n: u8,", "n: u8,\n #[serde(index = 2)]\n m: u8,", [false, false]),
         ("A,\n B,", "B,\n A,", [false, false]),
         ("p: u8,", "p: u8,\n q: u8,", [false, false]),

@@ -5,7 +5,7 @@ use trunk::{ApplyError, Kind, Resource};
 
 /// The newest version that this program knows. A change of what a command does, or of what is stored, is gated by it; it is
 /// raised first if a release has it already.
-pub const APPLY_VERSION: u32 = FOURTH;
+pub const APPLY_VERSION: u32 = FIFTH;
 
 /// Of the release 3a6f740.
 pub(super) const FIRST: u32 = 3;
@@ -16,7 +16,11 @@ pub(crate) const SECOND: u32 = 13;
 /// Of the release 36e41f07.
 pub(super) const THIRD: u32 = 14;
 
+/// Of the release e94bd58b.
 const FOURTH: u32 = 15;
+
+/// Of the next release.
+const FIFTH: u32 = 16;
 
 /// The `apply_version` of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use crate::shell::{self, Failure, PROFILE, Run};
 
-/// The commits of the releases 0.1, 0.2 and 0.3.
-pub const RELEASES: [&str; 3] = ["3a6f740", "80f8b23", "36e41f07"];
+/// The commits of the releases 0.1, 0.2, 0.3 and 0.4.
+pub const RELEASES: [&str; 4] = ["3a6f740", "80f8b23", "36e41f07", "e94bd58b"];
 
 /// The program of a release; built where it is not there yet.
 pub fn program_of(release: &'static str) -> Result<PathBuf, Failure> {
