@@ -55,6 +55,7 @@ mod t50_disk;
 mod t50_limit;
 mod t50_machine;
 mod t50_mistakes;
+mod t50_older_calls;
 mod t50_older_data;
 mod t50_overload;
 mod t50_sink_tls;

@@ -16,14 +16,14 @@ use tests::{http, lane, netns, source, wait};
 
 /// The network that the samples were made on, without its last number.
 const THEN: &str = "127.0.27.";
-/// The password of the user in the samples of 0.3.
+/// The password of the user in the samples from 0.3 on.
 const PASSWORD: &str = "sample-user-password-1";
 
 /// A sample, opened by the nodes that wrote it.
-struct Sample {
+pub(super) struct Sample {
     name: String,
-    expected: Value,
-    nodes: Vec<Node>,
+    pub(super) expected: Value,
+    pub(super) nodes: Vec<Node>,
 }
 
 impl Sample {
@@ -31,6 +31,11 @@ impl Sample {
     fn open(release: &str, name: &str, count: u8) -> Sample {
         // All samples have the same link addresses, and their resources name hosts that must not be contacted.
         netns::isolate();
+        Sample::start(release, name, count, moved)
+    }
+
+    /// The same in a network that is isolated already. `rewrite` gives each line of a node file.
+    pub(super) fn start(release: &str, name: &str, count: u8, rewrite: fn(&str, &Place) -> String) -> Sample {
         let name = format!("{release}/{name}");
         let place = Arc::new(Place::take().expect("a block of loopback addresses is free"));
         let mut nodes: Vec<Node> = (1..=count).map(|id| Node::member(place.clone(), id)).collect();
@@ -45,7 +50,7 @@ impl Sample {
                 .expect("tar");
             assert!(unpacked.success(), "{name}");
             let file = read(&node.dir().join(format!("node-{}.toml", node.id())));
-            node.write_node_file(&file.lines().map(|line| moved(line, &place) + "\n").collect::<String>());
+            node.write_node_file(&file.lines().map(|line| rewrite(line, &place) + "\n").collect::<String>());
         }
         let expected: Value =
             serde_json::from_str(&read(&nodes[0].dir().join("expected.json"))).expect("JSON");
@@ -100,6 +105,10 @@ impl Sample {
     fn compare_others(&self, node: &Node, lost: &mut Vec<String>) {
         for (key, then) in self.expected["others"].as_object().into_iter().flatten() {
             compare(key, then, self.read_other(node, key).as_ref(), lost);
+        }
+        // From 0.4 on: a tariff with an imported block and one made by hand.
+        if let Some(rates) = self.expected.pointer("/more/rates") {
+            compare("rates", rates, Some(&get_json(node, "/v1/tariffs/wholesale/rates")), lost);
         }
     }
 
@@ -168,7 +177,7 @@ fn list(node: &Node, command: &[&str]) -> Vec<Value> {
 }
 
 /// The body of a response; null if there is none.
-fn get_json(node: &Node, path: &str) -> Value {
+pub(super) fn get_json(node: &Node, path: &str) -> Value {
     let body = http::get(node.http(), path).map(|answer| answer.body).unwrap_or_default();
     serde_json::from_str(&body).unwrap_or_default()
 }
@@ -195,7 +204,7 @@ fn download(node: &Node, path: &str) -> Option<Value> {
     Some(json!({ "bytes": body.len(), "sha256": String::from_utf8_lossy(&sum).split(' ').next() }))
 }
 
-/// A line of a node file with this test's addresses. Those of the links stand in the log, and stay.
+/// A line of a node file with this test's addresses. Those of the links and of tenants' targets stand in the log, and stay.
 fn moved(line: &str, place: &Place) -> String {
     if line == "[cluster]" {
         return format!("{line}\ndetect = '{}ms'", lane::DETECT.as_millis());
@@ -203,7 +212,7 @@ fn moved(line: &str, place: &Place) -> String {
     if line.starts_with("detect") {
         return String::new();
     }
-    if line.contains(":7000") {
+    if line.contains(":7000") || line.starts_with("tenant_networks") {
         return line.to_owned();
     }
     // The floating home first: its number is the beginning of the nodes'.
@@ -227,7 +236,7 @@ fn find<'a>(items: &'a [Value], like: &Value) -> Option<&'a Value> {
 }
 
 /// Collects the recorded values that differ from the current ones. A newer program may add fields.
-fn compare(path: &str, then: &Value, now: Option<&Value>, lost: &mut Vec<String>) {
+pub(super) fn compare(path: &str, then: &Value, now: Option<&Value>, lost: &mut Vec<String>) {
     match (then, now) {
         (Value::Object(then), Some(Value::Object(now))) => {
             then.iter().for_each(|(key, value)| compare(&format!("{path}.{key}"), value, now.get(key), lost));
@@ -300,4 +309,14 @@ fn t50_data_of_the_third_release_opens_whole() {
 #[test]
 fn t50_a_backup_of_the_third_release_is_restored_whole() {
     assert_backup_is_restored("third");
+}
+
+#[test]
+fn t50_data_of_the_fourth_release_opens_whole() {
+    assert_data_opens("fourth");
+}
+
+#[test]
+fn t50_a_backup_of_the_fourth_release_is_restored_whole() {
+    assert_backup_is_restored("fourth");
 }

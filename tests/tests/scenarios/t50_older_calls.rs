@@ -1,0 +1,189 @@
+//! The calls in the data directory of release 0.4 (`tests/data/fourth`) continue where its node was killed.
+
+use std::net::UdpSocket;
+use std::sync::mpsc::{self, Receiver};
+use std::thread;
+
+use serde_json::{Value, json};
+use tests::node::Node;
+use tests::place::Place;
+use tests::{http, netns, wait};
+
+use super::t50_older_data::{Sample, compare, get_json};
+
+/// The SIP addresses that the stored calls have.
+const NODE: &str = "127.0.27.1:5060";
+const CARRIER: &str = "127.0.27.20:5060";
+const CLINIC: &str = "127.0.27.21:5060";
+const DESKS: &str = "127.0.27.23:5060";
+
+/// The first call of the transfer, whose callee has sent REFER, and the call to the target, which rings.
+const TRANSFERRED: &str = "00000122c529e7b1";
+const TRANSFER_TARGET: &str = "00000122c529e7b2";
+/// The call that the API has placed, and the call to its second target.
+const PLACED: &str = "00000122c529e7a2";
+const PLACED_TARGET: &str = "00000122c529e7a3";
+/// The call that occupies the only channel of the trunk `desks`, and the two callers who wait for it.
+const SERVED: &str = "00000122c529e7ab";
+const QUEUED: [(&str, &str); 2] =
+    [("00000122c529e7ac", "+31612349991"), ("00000122c529e7ad", "+31612349992")];
+
+#[test]
+fn t50_a_half_transferred_call_of_the_fourth_release_is_completed() {
+    netns::isolate();
+    let (carrier, transferor) = (Peer::bind(CARRIER), Peer::bind(CLINIC));
+    let sample = open(&[TRANSFERRED, TRANSFER_TARGET]);
+    let node = &sample.nodes[0];
+
+    let legs = &sample.expected["more"]["up"]["Transferring"];
+    let text = |pointer: &str| legs.pointer(pointer).and_then(Value::as_str).expect("it was recorded");
+    carrier.answer(text("/far/asked/0"), text("/far/local"));
+    carrier.receive("ACK ", &[text("/far/call_id")]);
+    let call_id = text("/transferor/call_id");
+    transferor.receive("NOTIFY ", &[call_id, "\r\n\r\nSIP/2.0 200"]);
+    transferor.receive("BYE ", &[call_id]);
+
+    hang_up(node, TRANSFERRED);
+    let events = await_cdr(node, TRANSFERRED)["events"].clone();
+    assert!(events.as_array().expect("a list").contains(&json!("transferred")), "{events}");
+    let target = await_cdr(node, TRANSFER_TARGET);
+    assert_eq!(target["linked_id"], TRANSFERRED);
+    assert_eq!(target["canonical_number"], "+33612340010");
+    // One increment of an hour at 0.01 a minute.
+    assert_eq!(target["amount"], "0.6");
+}
+
+#[test]
+fn t50_a_placed_call_of_the_fourth_release_keeps_its_key_and_both_parties() {
+    netns::isolate();
+    let (carrier, agent) = (Peer::bind(CARRIER), Peer::bind(CLINIC));
+    let sample = open(&[PLACED, PLACED_TARGET]);
+    let node = &sample.nodes[0];
+
+    let order = json!({ "trunk": "clinic", "from": format!("sip:agent@{CLINIC}"), "to": "+33612340004" });
+    let headers = "Content-Type: application/json\r\nIdempotency-Key: sample-key\r\n";
+    let repeated = http::request_with(node.http(), "POST", "/v1/calls", headers, &order.to_string());
+    let repeated: Value = serde_json::from_str(&repeated.expect("a response").body).expect("JSON");
+    assert_eq!(repeated["id"], PLACED, "{repeated}");
+
+    hang_up(node, PLACED);
+    let legs = &sample.expected["more"]["up"]["Placed"];
+    agent.receive("BYE ", &[legs["agent"]["call_id"].as_str().expect("it was recorded")]);
+    carrier.receive("BYE ", &[legs["far"]["call_id"].as_str().expect("it was recorded")]);
+    let target = await_cdr(node, PLACED_TARGET);
+    assert_eq!(target["linked_id"], PLACED);
+    assert_eq!(target["amount"], "0.6");
+}
+
+#[test]
+fn t50_queued_callers_of_the_fourth_release_are_served_in_their_order() {
+    netns::isolate();
+    let (_carrier, desks) = (Peer::bind(CARRIER), Peer::bind(DESKS));
+    let sample = open(&[SERVED, QUEUED[0].0, QUEUED[1].0]);
+    let node = &sample.nodes[0];
+
+    let mut served = SERVED;
+    for (call, caller) in QUEUED {
+        hang_up(node, served);
+        let invite = desks.receive("INVITE sip:desk@", &[]);
+        assert!(header(&invite, "From").contains(caller), "{caller} is next:\n{invite}");
+        desks.answer(&invite, &format!("{};tag=desk", header(&invite, "To")));
+        desks.receive("ACK ", &[header(&invite, "Call-ID")]);
+        served = call;
+    }
+}
+
+/// Starts the killed node at its SIP address, and asserts that it lists these calls as the release did.
+fn open(calls: &[&str]) -> Sample {
+    let sample = Sample::start("fourth", "killed", 1, with_own_http_address);
+    let recorded = sample.expected["calls"].as_array().expect("calls were up at the kill");
+    let mut lost = Vec::new();
+    for id in calls {
+        let then = recorded.iter().find(|call| call["id"] == *id).expect("the call was recorded");
+        compare(id, then, Some(&get_json(&sample.nodes[0], &format!("/v1/calls/{id}"))), &mut lost);
+    }
+    assert!(lost.is_empty(), "{}", lost.join("\n"));
+    sample
+}
+
+fn with_own_http_address(line: &str, place: &Place) -> String {
+    line.replace("127.0.27.1:8080", &format!("{}:8080", place.address(1)))
+}
+
+fn hang_up(node: &Node, call: &str) {
+    let response =
+        http::request(node.http(), "DELETE", &format!("/v1/calls/{call}"), "").expect("a response");
+    assert!(response.status < 300, "{call}: {}", response.body);
+}
+
+fn await_cdr(node: &Node, call: &str) -> Value {
+    let found = wait::for_some(|| node.get("cdrs", &[]).into_iter().find(|cdr| cdr["id"] == call));
+    found.expect("an ended call has a CDR")
+}
+
+/// A party to the stored calls. It accepts every request inside a dialog by itself.
+struct Peer {
+    socket: UdpSocket,
+    received: Receiver<String>,
+}
+
+impl Peer {
+    fn bind(address: &str) -> Peer {
+        let socket = UdpSocket::bind(address).expect("the test has a network of its own");
+        let reader = socket.try_clone().expect("it is open");
+        let (sender, received) = mpsc::channel();
+        thread::spawn(move || {
+            let mut buffer = [0; 4096];
+            while let Ok(length) = reader.recv(&mut buffer) {
+                let message = String::from_utf8_lossy(&buffer[..length]).into_owned();
+                let to = header(&message, "To");
+                if !message.starts_with("SIP/") && !message.starts_with("ACK ") && to.contains(";tag=") {
+                    accept(&reader, &message, to);
+                }
+                if sender.send(message).is_err() {
+                    break;
+                }
+            }
+        });
+        Peer { socket, received }
+    }
+
+    /// Skips messages until one has this start and contains these texts.
+    #[track_caller]
+    fn receive(&self, start: &str, texts: &[&str]) -> String {
+        let matches =
+            |message: &String| message.starts_with(start) && texts.iter().all(|text| message.contains(text));
+        let found = wait::for_some(|| self.received.try_iter().find(matches));
+        assert!(found.is_some(), "no {start} with {texts:?} has arrived");
+        found.expect("it was checked")
+    }
+
+    /// Answers the INVITE of a new dialog. `to` is the To header with its tag.
+    fn answer(&self, invite: &str, to: &str) {
+        accept(&self.socket, invite, to);
+    }
+}
+
+/// Sends 200 to a request, with an SDP answer for an INVITE.
+fn accept(socket: &UdpSocket, request: &str, to: &str) {
+    let address = socket.local_addr().expect("it is bound");
+    let mut response = format!("SIP/2.0 200 OK\r\nTo: {to}\r\nContact: <sip:{address}>\r\n");
+    for name in ["Via", "From", "Call-ID", "CSeq"] {
+        response += &format!("{name}: {}\r\n", header(request, name));
+    }
+    let mut body = String::new();
+    if request.starts_with("INVITE ") {
+        let ip = address.ip();
+        response += "Content-Type: application/sdp\r\n";
+        body = format!(
+            "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio 6000 RTP/AVP 8\r\n"
+        );
+    }
+    response += &format!("Content-Length: {}\r\n\r\n{body}", body.len());
+    socket.send_to(response.as_bytes(), NODE).expect("there is a route");
+}
+
+fn header<'a>(message: &'a str, name: &str) -> &'a str {
+    let value = message.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    value.expect("the message has this header")
+}
