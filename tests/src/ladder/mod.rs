@@ -62,6 +62,14 @@ impl Ladder {
         Ladder::start(seed, resources, false, change)
     }
 
+    /// A cluster whose nodes 1, 2 and 3 support these versions of the stored format. It runs at the lowest of them.
+    pub fn with_versions(seed: u64, resources: &str, versions: [u32; 3]) -> Ladder {
+        Ladder::configured(seed, resources, |config| NodeConfig {
+            supports: versions[config.id.0 as usize - 1],
+            ..config
+        })
+    }
+
     /// A cluster in which a model of the kernel forwards plain streams.
     pub fn with_kernel_relay(seed: u64, resources: &str) -> Ladder {
         Ladder::start(seed, resources, true, |config| config)
@@ -182,6 +190,18 @@ impl Ladder {
             let life = stage.members.life(node).map_or(0, |it| it.number());
             stage.members.started(node, life, handle);
         });
+    }
+
+    /// Starts a killed node again, as a program that supports this version of the stored format.
+    pub fn restart_with_version(&self, node: u64, supports: u32) {
+        self.with(|stage| stage.members.set_program(node, supports));
+        self.restart(node);
+    }
+
+    /// The cluster's `apply_version`, a second from now.
+    pub fn apply_version(&self) -> u32 {
+        self.wait(Duration::from_secs(1));
+        self.a_node().cluster().read(cluster::State::apply_version)
     }
 
     /// Kills the holder of the floating home, and waits until another node serves it.

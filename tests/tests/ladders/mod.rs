@@ -15,6 +15,7 @@ mod late_messages;
 mod media;
 mod menu;
 mod minute_limit;
+mod mixed_versions;
 mod networks;
 mod portability;
 mod prepaid;
