@@ -68,6 +68,8 @@ pub struct Plan {
     pub keep_floating_ms: u64,
     /// Whether the nodes that found the cluster run an older program.
     pub old: bool,
+    /// The `apply_version` of the older program, also for a node that comes back with it.
+    pub old_version: u32,
     /// Whether callers authenticate by digest.
     pub has_passwords: bool,
     /// The tenants of conversations, which have parties of their own.
@@ -116,8 +118,10 @@ pub struct Cut {
     pub busy: bool,
 }
 
-/// The version of commands that an older program knows: that of the last release.
+/// The `apply_version` of release 0.2, the oldest program of a world. It writes the positional forms.
 pub const OLD_PROGRAM: u32 = 13;
+/// The `apply_version` of the last release.
+const LAST_RELEASE: u32 = 15;
 /// When the first call is placed: by then the homes are held.
 pub const FIRST: Instant = Instant::from_nanos(4_000_000_000);
 /// When faults stop and no call is placed any more.
@@ -192,6 +196,10 @@ impl Plan {
         // An older program knows no shards, and so many nodes are seldom all upgraded in time.
         let old =
             any(|kind| kind == Kind::RollingUpgrade) && (planned.shard_size == 0 || options.below(13) == 0);
+        let has_old_program = old || any(|kind| kind == Kind::OldProgram);
+        if has_old_program && cut.only.is_none() && Rng::from_u64(seed ^ RELEASE).below(2) == 0 {
+            planned.old_version = LAST_RELEASE;
+        }
         (planned.named, planned.guarded, planned.old) = (named, guarded, old);
         if old {
             planned.deployment = planned.deployment.for_old_program();
@@ -443,7 +451,7 @@ impl Plan {
         if self.old {
             // The older program can store only the older values of newer settings.
             for resource in all.iter_mut().filter(|resource| matches!(resource, Resource::Gateway(_))) {
-                resource.keep("takes_extensions", None, OLD_PROGRAM);
+                resource.keep("takes_extensions", None, self.old_version);
             }
         }
         all
@@ -512,6 +520,7 @@ impl Default for Plan {
             guarded: false,
             keep_floating_ms: 0,
             old: false,
+            old_version: OLD_PROGRAM,
             has_passwords: false,
             tenants: Vec::new(),
             outages: Vec::new(),
@@ -659,6 +668,8 @@ const SALT: u64 = 0x5EED_0F91_A75C_0DE5;
 const CALLED: u64 = 0x0DD5_0C4A_11ED_0A7E;
 /// Separates the random stream of the cluster's size and options.
 const OPTIONS: u64 = 0x0971_0A50_5123_0000;
+/// Separates the random stream of the older program's version.
+const RELEASE: u64 = 0x01D0_7E1E_A5E0_0015;
 const OVERLOAD_MAX: u32 = 120;
 const BUSY: u32 = 8;
 /// The amounts by which successive timings shift the faults of a stored plan.

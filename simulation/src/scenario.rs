@@ -151,7 +151,7 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
             shard_size: plan.shard_size,
             secret: Secret::new(plan::SECRET),
         }),
-        supports: if plan.old { crate::plan::OLD_PROGRAM } else { APPLY_VERSION },
+        supports: if plan.old { plan.old_version } else { APPLY_VERSION },
         // Making and reading files of the usual length would be a quarter of a world's work.
         segment_len: Some(4 << 20),
         ..NodeConfig::new(NodeId(id), &format!("n{id}"), listen)

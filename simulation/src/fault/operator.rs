@@ -305,7 +305,7 @@ impl Site<'_> {
     /// A node comes back with an older program.
     pub(super) fn downgrade(&mut self, place: usize, node: u64) {
         if !self.members.is_held(node) && self.members.kill(self.world, node) {
-            self.members.set_program(node, crate::plan::OLD_PROGRAM);
+            self.members.set_program(node, self.plan.old_version);
             self.older.insert(node);
             self.met.insert(place, vec![node]);
             self.start(node);
