@@ -90,6 +90,13 @@ impl Sipp {
         self
     }
 
+    /// Answers OPTIONS with 200, as real peers do. A node that has restored a call sends one to each party without media
+    /// after 5 s, and SIPp would abort the call.
+    #[must_use]
+    pub fn answer_options(self) -> Self {
+        self.options(&["-aa"])
+    }
+
     /// Further options, as SIPp spells them.
     #[must_use]
     pub fn options(mut self, options: &[&str]) -> Self {

@@ -58,14 +58,25 @@ fn office(trio: &Trio) -> String {
 }
 
 fn callees(trio: &Trio, scenario: &str, last: u8) -> Running {
-    Sipp::callee(trio.node(2).dir(), scenario, trio.peer(last), Transport::Udp).start()
+    callee_sipp(trio, scenario, last).start()
+}
+
+fn callee_sipp(trio: &Trio, scenario: &str, last: u8) -> Sipp {
+    Sipp::callee(trio.node(2).dir(), scenario, trio.peer(last), Transport::Udp)
 }
 
 /// Calls to the first node.
 fn callers(trio: &Trio, scenario: &str, last: u8, number: &str) -> Running {
-    Sipp::caller(trio.node(2).dir(), scenario, trio.peer(last), trio.node(1).sip(), Transport::Udp)
-        .load(50, calls(), Duration::ZERO, number)
-        .start()
+    caller_sipp(trio, scenario, last, number).start()
+}
+
+fn caller_sipp(trio: &Trio, scenario: &str, last: u8, number: &str) -> Sipp {
+    Sipp::caller(trio.node(2).dir(), scenario, trio.peer(last), trio.node(1).sip(), Transport::Udp).load(
+        50,
+        calls(),
+        Duration::ZERO,
+        number,
+    )
 }
 
 /// A metric, over the nodes that run.
@@ -139,13 +150,15 @@ fn t20_answered_calls_of_a_dead_nodes_own_address_go_on_at_the_others() {
 #[test]
 fn t20_parties_that_forbid_re_invites_are_not_asked_and_are_heard_by_the_returned_node() {
     let mut trio = three("never");
-    let mut callees = callees(&trio, "callee", CARRIER_A);
-    let mut callers = callers(&trio, HELD_CALLER, OFFICE_A, FAR_NUMBER);
+    let mut callees = callee_sipp(&trio, "callee", CARRIER_A).answer_options().start();
+    let mut callers = caller_sipp(&trio, HELD_CALLER, OFFICE_A, FAR_NUMBER).answer_options().start();
     kill_amid(&mut trio, calls());
     let told = || sum(&trio, "banyan_rehome_failures_total") >= f64::from(2 * calls());
     wait::until("the calls are adopted", told);
     assert_eq!(sum(&trio, "banyan_calls"), f64::from(calls()));
     trio.node_mut(1).start();
+    let is_probed = |peer: &Running| peer.errors().contains("Automatic response mode");
+    wait::until("both parties get OPTIONS", || is_probed(&callers) && is_probed(&callees));
 
     callers.release();
     // SIPp aborts a call at a message that its scenario does not know: a re-INVITE, for instance.

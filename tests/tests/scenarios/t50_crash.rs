@@ -17,12 +17,13 @@ fn t50_a_node_killed_under_load_keeps_every_promise() {
     println!("BANYAN_SEED={seed} replays these moments");
     let mut rng = Rng::from_u64(seed);
     let mut node = Node::on_disk(|node| office_and_carrier(node, Transport::Udp, 5_000));
-    let callees = Sipp::callee(node.dir(), "callee", callee(&node), Transport::Udp).start();
+    let callees = Sipp::callee(node.dir(), "callee", callee(&node), Transport::Udp).answer_options().start();
     // More calls than the kills need; SIPp is stopped after the last restart.
     let mut callers = Sipp::caller(node.dir(), "caller", caller(&node), node.sip(), Transport::Udp)
         .load(100, 1_000_000, Duration::from_millis(1_500), FAR_NUMBER)
         // A slow node gets fewer calls, so that no backlog outlasts the retransmissions of a BYE.
         .options(&["-l", "200"])
+        .answer_options()
         .start();
 
     for kill in 1..=kills {

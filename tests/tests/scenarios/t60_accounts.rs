@@ -236,8 +236,7 @@ fn kw27_an_account_that_does_not_answer_options_is_tried_last_until_it_does() {
     (1..=2).for_each(|number| house.register(number, 3_600));
     let answering = |number: u8| {
         let callee = Sipp::callee(house.trio.node(1).dir(), "callee", house.account(number), Transport::Udp);
-        // It answers OPTIONS.
-        callee.options(&["-aa"]).start()
+        callee.answer_options().start()
     };
     let waits = || {
         let figures = house.calls(2, 20, 0.2);
