@@ -47,7 +47,11 @@ impl Inbound {
             Some(-100..=0) => return None,
             Some(step @ 1..3_000) => self.has_loss |= step > 1,
             // A new source, or one that has restarted (RFC 3550 A.1).
-            _ => self.expected = None,
+            _ => {
+                self.expected = None;
+                // G.722 and Opus predict from earlier audio, and that of another stream would distort this one.
+                self.decoder = None;
+            }
         }
         self.last = Some((header.ssrc, header.sequence));
         let codec = codec.filter(|_| !payload.is_empty())?;
@@ -83,3 +87,34 @@ impl Inbound {
 const CONCEALED_MAX: u32 = 960;
 /// A timestamp that is ten minutes ahead, or behind, is a jump of the source's clock.
 const PAUSE_MAX: u32 = 600 * 8_000;
+
+#[cfg(test)]
+mod tests {
+    use codec::Encoder;
+
+    use super::*;
+
+    /// Decodes half a second of a tone from a source with an encoder of its own.
+    fn decode_tone(inbound: &mut Inbound, ssrc: u32, hertz: f64) -> Vec<i16> {
+        let wave =
+            |sample: u32| 7_000.0 * (f64::from(sample) * hertz * std::f64::consts::TAU / 8_000.0).sin();
+        let frame: Vec<i16> = (0..160).map(|sample| wave(sample) as i16).collect();
+        let mut encoder = Encoder::new(AudioCodec::Opus, Rate::Narrow);
+        let mut samples = Vec::new();
+        for sequence in 0..25 {
+            let mut payload = Vec::new();
+            encoder.encode(&frame, &mut payload);
+            let header = RtpHeader { payload: 111, sequence, timestamp: u32::from(sequence) * 960, ssrc };
+            let decoded = inbound.decode(&header, &payload, Some(AudioCodec::Opus)).unwrap();
+            samples.extend_from_slice(decoded.narrow.samples);
+        }
+        samples
+    }
+
+    #[test]
+    fn a_new_source_is_decoded_as_if_it_were_the_first() {
+        let mut inbound = Inbound::default();
+        decode_tone(&mut inbound, 1, 1_500.0);
+        assert!(decode_tone(&mut inbound, 2, 1_550.0) == decode_tone(&mut Inbound::default(), 2, 1_550.0));
+    }
+}

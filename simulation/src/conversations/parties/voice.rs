@@ -37,7 +37,8 @@ pub(crate) struct Receiver {
     pub digits: Vec<(char, DigitMode)>,
     /// The payload type of the last packet, if that was not negotiated.
     pub unknown_format: Option<u8>,
-    decoder: Option<(AudioCodec, Decoder)>,
+    /// The decoder of the present source and codec.
+    decoder: Option<((u32, AudioCodec), Decoder)>,
     /// The newest sequence number of each source.
     sequences: BTreeMap<u32, u16>,
     /// The source and the timestamp of each telephone event.
@@ -117,9 +118,11 @@ impl Receiver {
     }
 
     fn decode(&mut self, now: Instant, codec: AudioCodec, packet: &Packet) {
-        self.decoder.take_if(|(known, _)| *known != codec);
+        // With the state of another source, an Opus decoder distorts a pure tone for seconds.
+        let stream = (packet.ssrc, codec);
+        self.decoder.take_if(|(known, _)| *known != stream);
         let (_, decoder) =
-            self.decoder.get_or_insert_with(|| (codec, Decoder::new(codec, Rate::of(codec, None))));
+            self.decoder.get_or_insert_with(|| (stream, Decoder::new(codec, Rate::of(codec, None))));
         let mut samples = Vec::new();
         decoder.decode(&packet.payload, &mut samples);
         // All tones are below 4 kHz, so no filter is needed.
