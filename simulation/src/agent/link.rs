@@ -66,6 +66,16 @@ impl Link {
         Some(at)
     }
 
+    /// Takes back a message that still waits for its connection to be established.
+    pub(super) fn withdraw(&mut self, connection: usize, text: &str) {
+        let Connection { state, output, .. } = &mut self.connections[connection];
+        if matches!(state, State::Connecting(_))
+            && let Some(start) = output.windows(text.len()).position(|queued| queued == text.as_bytes())
+        {
+            output.drain(start..start + text.len());
+        }
+    }
+
     pub(super) fn is_open(&self, connection: usize) -> bool {
         !matches!(self.connections[connection].state, State::Closed)
     }

@@ -201,7 +201,7 @@ impl Agent {
             None if message.is_response() || kind == "OPTIONS" => return,
             None => self.accept(&message),
         };
-        self.transactions.complete(&message);
+        self.transactions.complete(&mut self.link, &message);
         match message.status() {
             Some(status) => self.receive_response(index, status, message),
             None => self.dialogs[index].receive_request(message),
@@ -286,4 +286,52 @@ fn summary(message: &Message) -> String {
     ];
     let details: Vec<&str> = details.into_iter().filter(|detail| !detail.is_empty()).collect();
     format!("{} [{}] {}", message.start(), message.header("CSeq"), details.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use env::Clock as _;
+
+    use super::*;
+    use crate::{World, plan};
+
+    /// Polls both agents for some seconds.
+    async fn pass(world: &World, agents: [&mut Agent; 2], seconds: u32) {
+        let [first, second] = agents;
+        for _ in 0..seconds * 100 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            first.poll(world.clock.now());
+            second.poll(world.clock.now());
+        }
+    }
+
+    /// RFC 3261 §18.2.2: a server whose connection has closed responds on a new one.
+    #[tokio::test(start_paused = true)]
+    async fn a_request_is_not_sent_after_its_final_response() {
+        let world = World::new(1);
+        let (local, server) = (plan::caller(0), plan::sip_of(plan::home(0)));
+        let agent_at = |index, address, other| {
+            Agent::new(index, world.peers().network, (Transport::Tcp, address), (plan::DOMAIN, other))
+        };
+        let mut caller = agent_at(0, local, server);
+        let mut proxy = agent_at(1, plan::callee(0), local);
+        let dialog = caller.begin("+31201234567");
+        let invite = caller.request(dialog, "INVITE");
+        caller.send(dialog, &invite);
+        pass(&world, [&mut caller, &mut proxy], 2).await;
+
+        let way = Remote { address: local, connection: None };
+        let invite = Message { text: invite.to_string(), way };
+        let refusal = Text::response(486, &invite, &format!("{};tag=1", invite.header("To")));
+        proxy.link.send(way, &refusal.to_string());
+        pass(&world, [&mut caller, &mut proxy], 2).await;
+        assert_eq!(caller.dialogs[dialog].take().and_then(|response| response.status()), Some(486));
+
+        // The SYN is sent again after 7 s.
+        let mut callee = agent_at(2, server, local);
+        pass(&world, [&mut caller, &mut callee], 5).await;
+        assert!(callee.dialogs.is_empty(), "the INVITE has arrived");
+    }
 }

@@ -101,25 +101,35 @@ impl Transactions {
     }
 
     /// Ends the retransmissions that a received message replies to.
-    pub(super) fn complete(&mut self, received: &Message) {
+    pub(super) fn complete(&mut self, link: &mut Link, received: &Message) {
+        for completed in self.pending.extract_if(.., |pending| pending.receive(received)) {
+            // The reply may have come on a connection of the other side, while ours is still being established.
+            if let Some(connection) = completed.connection {
+                link.withdraw(connection, &completed.message.text);
+            }
+        }
+    }
+}
+
+impl Pending {
+    /// Returns whether a received message ends its retransmissions.
+    fn receive(&mut self, received: &Message) -> bool {
+        self.is_connection_silent &= self.connection != received.way.connection;
+        let sent = &self.message;
+        if sent.header("Call-ID") != received.header("Call-ID") {
+            return false;
+        }
         let (number, method) = received.cseq();
-        self.pending.retain_mut(|pending| {
-            pending.is_connection_silent &= pending.connection != received.way.connection;
-            let sent = &pending.message;
-            if sent.header("Call-ID") != received.header("Call-ID") {
-                return true;
+        match (sent.status(), received.status()) {
+            (Some(_), None) if method == "ACK" => sent.cseq().0 == number,
+            // A later INVITE also shows that the response has arrived.
+            (Some(_), None) if method == "INVITE" => sent.cseq().0 < number,
+            (None, Some(status)) if sent.cseq() == received.cseq() => {
+                self.is_proceeding = method == "INVITE";
+                status >= 200
             }
-            match (sent.status(), received.status()) {
-                (Some(_), None) if method == "ACK" => sent.cseq().0 != number,
-                // A later INVITE also shows that the response has arrived.
-                (Some(_), None) if method == "INVITE" => sent.cseq().0 >= number,
-                (None, Some(status)) if sent.cseq() == received.cseq() => {
-                    pending.is_proceeding = method == "INVITE";
-                    status < 200
-                }
-                _ => true,
-            }
-        });
+            _ => false,
+        }
     }
 }
 

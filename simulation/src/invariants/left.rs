@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use machine::Instant;
+use peer::Outcome;
 
 use super::{Exception, Oracle};
 use crate::fault::{Effects, Kind};
@@ -64,19 +65,26 @@ fn stays(story: &Story, at: Instant) -> Option<(&End, Instant, Instant)> {
     let answered = |end: &&End| end.answered.is_some();
     let caller = story.caller.as_ref().filter(answered)?;
     let callee = story.callees.iter().find(answered)?;
-    let over = |end: &End| end.ended.as_ref().map_or(at, |(at, _)| *at);
+    let over = |end: &End| match &end.ended {
+        // It has left when it sent the BYE.
+        Some((timed_out, Outcome::TimedOut("answer to BYE"))) => *timed_out - BYE_TIMEOUT,
+        Some((ended, _)) => *ended,
+        None => at,
+    };
     let (first, last) = if over(caller) < over(callee) { (caller, callee) } else { (callee, caller) };
     (over(last).since(over(first)) > TOLD).then(|| (last, over(first), over(last)))
 }
 
 /// A BYE goes through at once; one that is challenged, a little later.
 const TOLD: Duration = Duration::from_secs(2);
+/// 64·T1.
+const BYE_TIMEOUT: Duration = Duration::from_secs(32);
 /// Time for a message sent during a fault to be retransmitted (T2) and relayed.
 const AFTER: Duration = Duration::from_secs(8);
 
 #[cfg(test)]
 mod tests {
-    use peer::{Agent, Destination, Flow, Local, Mix, NoMedia, Outcome, Transport};
+    use peer::{Agent, Destination, Flow, Local, Mix, NoMedia, Transport};
 
     use super::*;
 
@@ -97,6 +105,11 @@ mod tests {
         assert!(stays(&story(5_000, 5_010), at(9_000)).is_none());
         let left = story(5_000, 9_000);
         let found = stays(&left, at(9_000)).map(|(_, from, until)| (from, until));
+        assert_eq!(found, Some((at(5_000), at(9_000))));
+
+        let mut unanswered = story(0, 9_000);
+        unanswered.caller.as_mut().unwrap().ended = Some((at(37_000), Outcome::TimedOut("answer to BYE")));
+        let found = stays(&unanswered, at(40_000)).map(|(_, from, until)| (from, until));
         assert_eq!(found, Some((at(5_000), at(9_000))));
     }
 }

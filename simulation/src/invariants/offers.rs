@@ -21,13 +21,16 @@ pub struct OneOffer {
     crossed: BTreeSet<(String, u64)>,
 }
 
-/// The version of a message's description, and the whole of it.
+/// The version of a message's SDP, and that SDP without the other parts of a multipart body.
 fn description(bytes: &[u8]) -> Option<(u64, &str)> {
     let at = bytes.windows(4).position(|window| window == b"\r\n\r\n")?;
     let body = std::str::from_utf8(bytes.get(at + 4..)?).ok()?;
-    let origin = body.lines().find_map(|line| line.strip_prefix("o="))?;
+    let sdp = &body[body.find("v=0\r\n")?..];
+    // No line of SDP begins as a boundary does (RFC 2046 §5.1.1).
+    let sdp = sdp.split_once("\r\n--").map_or(sdp, |(sdp, _)| sdp).trim_end();
+    let origin = sdp.lines().find_map(|line| line.strip_prefix("o="))?;
     let version = origin.split(' ').nth(2)?.parse().ok()?;
-    Some((version, body))
+    Some((version, sdp))
 }
 
 impl OneOffer {
@@ -106,6 +109,16 @@ mod tests {
         assert!(offers.says(leg(), 2, "c").is_some());
         assert_eq!(offers.says(leg(), 5, "d"), None);
         assert!(offers.says(leg(), 3, "e").is_some(), "a new one under an older version");
+    }
+
+    #[test]
+    fn recording_metadata_is_no_part_of_the_description() {
+        let sdp = "v=0\r\no=- 7 2 IN IP4 10.0.9.1\r\nm=audio 20000 RTP/AVP 8";
+        let invite = format!(
+            "INVITE sip:recorder SIP/2.0\r\n\r\n--b\r\nContent-Type: application/sdp\r\n\r\n{sdp}\r\n\r\n\
+             --b\r\nContent-Type: application/rs-metadata+xml\r\n\r\n<recording/>\r\n--b--\r\n"
+        );
+        assert_eq!(description(invite.as_bytes()), Some((2, sdp)));
     }
 
     #[test]
