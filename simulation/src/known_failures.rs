@@ -1,7 +1,7 @@
 //! Defects of the product that the simulation finds and that are not fixed yet.
 //!
-//! A run reports them and still passes, so that a sweep goes on to find new ones. The suite fails when the plan of an
-//! entry no longer shows its defect.
+//! A run reports them and still passes, so that a sweep goes on to find new ones. A new entry states the wrong value
+//! that it expects, so that it hides no other defect. The commit that fixes a cause deletes its entry.
 
 use crate::fault::Kind;
 use crate::invariants::Violation;
@@ -116,8 +116,11 @@ pub const ALL: &[KnownFailure] = &[
     KnownFailure {
         name: "deleted-trunk-refuses-update",
         plans: &["deleted-trunk-refuses-update"],
-        invariant: "I-73",
-        texts: &["Refresh of the|Hold of the|Resume of the|Repeat of the|Recode of the", "gets 405|gets 488"],
+        invariant: "I-61 I-73",
+        texts: &[
+            "Refresh of the|Hold of the|Resume of the|Repeat of the|Recode of the|REFER gets 405",
+            "gets 405|gets 488",
+        ],
         circumstances: &["trunk-deleted", "cluster-changed"],
         faults: &[],
     },
@@ -181,9 +184,9 @@ pub const ALL: &[KnownFailure] = &[
     },
     KnownFailure {
         name: "direct-call-misses-flow-audio",
-        plans: &["direct-call-misses-flow-audio"],
+        plans: &["direct-call-misses-flow-audio", "direct-call-misses-bot"],
         invariant: "I-66",
-        texts: &["the customer does not hear the music"],
+        texts: &["the customer does not hear", "the music|the bot"],
         circumstances: &["direct", "joined"],
         faults: &[],
     },
@@ -250,7 +253,7 @@ pub const ALL: &[KnownFailure] = &[
         name: "direct-call-reuses-version",
         plans: &["direct-call-reuses-version"],
         invariant: "I-12",
-        texts: &["call #999", "another description under version", ": None"],
+        texts: &["call #999", "another description under version", ": None|: Some((\"c=IN IP4 10.0.64."],
         circumstances: &[],
         faults: &[],
     },
@@ -268,6 +271,67 @@ pub const ALL: &[KnownFailure] = &[
         invariant: "I-68",
         texts: &["Listener is incomplete", "\"stream-failed:codec\""],
         circumstances: &["recoded", "has-flow"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "transfer-ignores-suspension",
+        plans: &["transfer-ignores-suspension"],
+        invariant: "I-58",
+        texts: &["the API's transfer out of an earlier call's flow reaches a carrier after"],
+        circumstances: &["in-flow"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "transfer-dropped-silently",
+        plans: &["transfer-dropped-silently"],
+        invariant: "I-8",
+        texts: &["no status or event reports", "Channel}|Cap}"],
+        circumstances: &["redirected-by-order"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "flow-refusal-not-reported",
+        plans: &["flow-refusal-not-reported"],
+        invariant: "I-8",
+        texts: &[
+            "ends with Released",
+            "no status or event reports",
+            "Channel}|Cap}|Deletion}",
+            "the flow is over",
+        ],
+        circumstances: &["in-flow"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "deleted-trunk-loses-price",
+        plans: &["deleted-trunk-loses-price"],
+        invariant: "I-71",
+        texts: &["the rate Outgoing is not charged|the rate Ported is not charged", "charged [], expected"],
+        circumstances: &["trunk-deleted"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "hang-up-order-loses-bye",
+        plans: &["hang-up-order-loses-bye"],
+        invariant: "I-44",
+        texts: &["is not released"],
+        circumstances: &["ended-by-order", "cluster-changed"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "transfer-refused-by-lagging-node",
+        plans: &["transfer-refused-by-lagging-node"],
+        invariant: "I-61",
+        texts: &["Transfer gets 409", "being transferred; try again"],
+        circumstances: &["just-transferred"],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "event-doubled-by-reinvite",
+        plans: &["event-doubled-by-reinvite"],
+        invariant: "I-67",
+        texts: &["by Event to", "arrives twice"],
+        circumstances: &["one-codec", "joined", "renegotiating"],
         faults: &[],
     },
 ];
@@ -321,9 +385,9 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_known_failure() {
-        let page = include_str!("../../docs/internals/simulation.md");
+        let page = include_str!("../../docs/reference/known-problems.md");
         for known in ALL {
-            assert!(page.contains(&format!("| `{}` |", known.name)), "{}", known.name);
+            assert!(page.contains(&format!("`{}`", known.name)), "{}", known.name);
         }
     }
 }

@@ -283,14 +283,15 @@ impl MemoryStream {
     /// Records dropped bytes. A kernel gives up a connection whose bytes stay unacknowledged.
     fn swallow(&self, line: &mut Line, bytes: &[u8]) {
         self.wire.effects.count(Kind::TcpHalfOpen);
+        let now = self.wire.clock.now();
+        let silent_since = if let State::Silent(Some(since)) = line.state { since } else { now };
         if let Some(number) = SipText::read(bytes).and_then(|message| message.number) {
             self.wire.effects.lose(number);
             if self.life.node() != 0 {
-                self.wire.effects.miss(number);
+                self.wire.effects.miss(number, silent_since + USER_TIMEOUT);
             }
         }
         if line.state == State::Silent(None) {
-            let now = self.wire.clock.now();
             line.state = State::Silent(Some(now));
             let (line, wire) = (Arc::downgrade(&self.line), Arc::downgrade(&self.wire));
             let give_up = move || {

@@ -117,7 +117,7 @@ impl Conversations {
                 members.alive().iter().any(|node| node.cluster().read(State::apply_version) == APPLY_VERSION);
             return;
         }
-        while let Some(stream) = world.services.accept_stream().map(Stream::new) {
+        while let Some(stream) = world.services.accept_stream().map(|peer| Stream::new(now, peer)) {
             let mut all = self.tenants.iter_mut().flat_map(|tenant| &mut tenant.conversations);
             let owner = all
                 .find(|conversation| conversation.id() == stream.number.conversation)

@@ -55,6 +55,17 @@ impl<'a> Delivery<'a> {
         }
     }
 
+    /// Whether its person is called at the trunk's account. Such an INVITE names no route, so of two routes that can call
+    /// their targets at the same time, only the earlier one uses the account.
+    pub fn calls_account(&self) -> bool {
+        let mut scripts = self.hosts.script.conversations.iter();
+        let script =
+            scripts.find(|script| script.id == self.number.conversation).expect("it is the tenant's");
+        self.hosts.is_registered()
+            && !self.features.has_any(&[Feature::Forward, Feature::Redirect, Feature::External])
+            && !script.may_interrupt_flow(self.number.route)
+    }
+
     fn lookup(&self) -> Option<String> {
         let has_lookup = self.features.has_any(&[Feature::Lookup, Feature::LookupFails]);
         has_lookup.then(|| format!("https://crm.example.com/{}", self.number))
@@ -83,7 +94,7 @@ impl<'a> Delivery<'a> {
             );
         } else if has(Feature::Redirect) {
             targets.push(self.at_pbx(Party::Moved));
-        } else if self.hosts.is_registered() {
+        } else if self.calls_account() {
             targets.push("account:1".to_owned());
         } else {
             targets.push(self.at_pbx(Party::Staff));

@@ -30,8 +30,9 @@ struct Done {
     interrupted: BTreeSet<u32>,
     /// Calls for which a target's name had no address, or a wrong one.
     misresolved: BTreeSet<u32>,
-    /// Calls for which a node sent a message into a connection that the peer had lost.
-    unheard: BTreeSet<u32>,
+    /// Calls for which a node sent a message into a connection that the peer had lost, each with the time at which the
+    /// last such connection times out.
+    unheard: BTreeMap<u32, Instant>,
     /// Connections that are over.
     broken: BTreeSet<u64>,
     /// Peers whose connection a node closed because of the data received on it.
@@ -146,14 +147,21 @@ impl Effects {
         self.lock().interrupted.contains(&number)
     }
 
-    /// Records that a node sent a message of a call into a connection that the peer had lost.
-    pub fn miss(&self, number: u32) {
-        self.lock().unheard.insert(number);
+    /// Records that a node sent a message of a call into a connection that the peer had lost, and when that times out.
+    pub fn miss(&self, number: u32, times_out_at: Instant) {
+        let mut done = self.lock();
+        let until = done.unheard.entry(number).or_insert(times_out_at);
+        *until = times_out_at.max(*until);
+    }
+
+    /// When the last connection times out that has swallowed a node's message for this call.
+    pub fn half_open_until(&self, number: u32) -> Option<Instant> {
+        self.lock().unheard.get(&number).copied()
     }
 
     /// Whether a node's message for this call was silently lost in such a connection.
     pub fn is_unheard(&self, number: u32) -> bool {
-        self.lock().unheard.contains(&number)
+        self.half_open_until(number).is_some()
     }
 
     /// A connection is over, for one of its ends at least.
@@ -313,3 +321,19 @@ fn overlaps(times: &[(Instant, Instant)], from: Instant, until: Instant) -> bool
 
 /// An election, and the first lease after it.
 const GAP: Duration = Duration::from_secs(3);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_waits_for_each_of_its_half_open_connections() {
+        let at = |second| Instant::ZERO + Duration::from_secs(second);
+        let effects = Effects::default();
+        for times_out in [25, 48, 25] {
+            effects.miss(1, at(times_out));
+        }
+        assert_eq!(effects.half_open_until(1), Some(at(48)));
+        assert_eq!(effects.half_open_until(2), None);
+    }
+}

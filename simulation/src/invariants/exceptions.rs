@@ -61,11 +61,13 @@ pub enum Exception {
     LimitUnobserved,
     /// The API refused to take a caller from a flow that had begun to call its targets.
     FlowDialling,
+    /// A rule of the manual refused a route or a transfer, with its status or an event.
+    RefusedByRule,
 }
 
 impl Exception {
     /// Every exception.
-    pub const ALL: [Exception; 29] = [
+    pub const ALL: [Exception; 30] = [
         Exception::HarmedMessage,
         Exception::ConnectionLost,
         Exception::CorruptedMessage,
@@ -95,12 +97,14 @@ impl Exception {
         Exception::RingingLost,
         Exception::LimitUnobserved,
         Exception::FlowDialling,
+        Exception::RefusedByRule,
     ];
 
     /// The name in reports and in the manual.
     pub const fn name(self) -> &'static str {
         match self {
             Exception::FlowDialling => "flow-dialling",
+            Exception::RefusedByRule => "refused-by-rule",
             Exception::HarmedMessage => "harmed-message",
             Exception::ConnectionLost => "connection-lost",
             Exception::CorruptedMessage => "corrupted-message",

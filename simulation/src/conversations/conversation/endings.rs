@@ -6,6 +6,7 @@ use machine::Instant;
 use trunk::Transport;
 
 use super::legs::Role;
+use super::restrictions::{Failure, Restriction, judge_failure};
 use super::route::Stage;
 use super::{BANS, Context, Conversation, Phase, transfer};
 use crate::conversations::oracle::{ENDS, Expectation, SURVIVES};
@@ -18,11 +19,6 @@ impl Context<'_> {
     /// Whether the operator or the spending cap may have forbidden a new leg since a time.
     pub(super) fn is_restricted(&self, since: Instant) -> bool {
         self.operator.may_have_applied(&BANS, since) || self.is_near_cap
-    }
-
-    /// The same, or the trunk may have been full.
-    pub(super) fn may_refuse(&self, since: Instant) -> bool {
-        self.is_restricted(since) || self.channel_taken >= Some(since)
     }
 }
 
@@ -49,7 +45,11 @@ impl Conversation {
     pub(super) fn handle_end(&mut self, cx: &mut Context<'_>, index: usize) {
         let leg = &self.legs[index];
         let (_, ending) = leg.phone.ended.clone().expect("it has ended");
-        let found = format!("{} ends with {ending:?}", leg.role);
+        let description = format!("{} ends with {ending:?}", leg.role);
+        let failure = match &ending {
+            Ending::Refused(status, warning) => Failure::refused(*status, warning, description),
+            _ => Failure::silent(&description),
+        };
         let is_pending = |role| {
             self.transfer
                 .as_ref()
@@ -79,19 +79,19 @@ impl Conversation {
         if let Ending::TimedOut(_) = ending {
             let is_late = !leg.phone.is_confirmed && self.verdict.disturbed_at >= Some(leg.phone.began);
             let exception = self.lost_message(cx).or(is_late.then_some(Exception::LateAnswer));
-            self.verdict.fail_unless(exception, SURVIVES, format!("{found}{}", self.circumstances(cx)));
+            self.verdict.fail_unless(exception, SURVIVES, format!("{failure}{}", self.circumstances(cx)));
         }
         match ending {
             _ if self.phase != Phase::Running => {}
-            _ if fails_transfer => transfer::fail_transfer(self, cx, &found),
+            _ if fails_transfer => transfer::fail_transfer(self, cx, &failure),
             _ if !is_essential => {}
             Ending::Left | Ending::TimedOut(_) => self.end(cx),
-            Ending::Released | Ending::Refused(..) | Ending::Unknown(_) => self.explain_end(cx, &found),
+            Ending::Released | Ending::Refused(..) | Ending::Unknown(_) => self.explain_end(cx, &failure),
         }
     }
 
     /// The route has failed, and the conversation with it.
-    pub(super) fn fail_route(&mut self, cx: &mut Context<'_>, how: &str) {
+    pub(super) fn fail_route(&mut self, cx: &mut Context<'_>, failure: &Failure) {
         let (since, features) = self
             .route
             .as_ref()
@@ -107,16 +107,24 @@ impl Conversation {
             && !self.has(Feature::Placed)
             && !self.has(Feature::Forward)
             && !cx.hosts.has(Feature::TollFree);
-        let may_be_refused = if is_free {
-            cx.operator.may_have_applied(&[Feature::Suspend, Feature::SuspendHangUp, Feature::Delete], since)
-                || cx.channel_taken >= Some(since)
-        } else {
-            cx.may_refuse(since)
-        };
-        if is_emergency || !may_be_refused && !needs_two_channels {
-            let found = format!("the route ({features}) fails: {how}{}", self.circumstances(cx));
-            self.verdict.fail_unless(self.unavailable(cx, since), SURVIVES, found);
+        let mut restrictions = cx.restrictions(since);
+        if is_free {
+            restrictions.retain(|restriction| !matches!(restriction, Restriction::Block | Restriction::Cap));
         }
+        if needs_two_channels {
+            restrictions.insert(Restriction::Channel);
+        }
+        if self.is_unknown_source(cx) {
+            restrictions.insert(Restriction::UnknownSource);
+        }
+        if self.waits_for_own_channel(cx) {
+            restrictions.insert(Restriction::OwnChannel);
+        }
+        if is_emergency {
+            restrictions.clear();
+        }
+        let found = format!("the route ({features}) fails: {failure}{}", self.circumstances(cx));
+        judge_failure(self, failure, restrictions, self.unavailable(cx, since), (SURVIVES, found));
         self.end(cx);
     }
 
@@ -127,31 +135,42 @@ impl Conversation {
                 || self.lost_message(cx).is_some()
                 || cx.is_restricted(transfer.began);
             if is_silent {
-                transfer::fail_transfer(self, cx, "nothing happens");
+                transfer::fail_transfer(self, cx, &Failure::silent("nothing happens"));
             }
             return is_silent;
         }
         let Some(route) = &self.route else { return false };
-        // A source whose trunk is deleted gets no response.
-        let is_unknown =
-            cx.operator.may_have_applied(&[Feature::Delete], route.began) && route.stage().0 == Stage::Start;
-        // A placed call has the trunk's only channel itself, so no target of its queue is ever free.
-        let has_only_channel =
-            self.has(Feature::Placed) && cx.hosts.has(Feature::OneChannel) && route.stage().0 == Stage::Hunt;
         // A flow goes on if the target that the API has named is lost or refused.
-        let is_back_in_flow =
-            route.follows_flow && (self.lost_message(cx).is_some() || cx.may_refuse(route.began));
+        let is_back_in_flow = route.follows_flow
+            && (self.lost_message(cx).is_some() || !cx.restrictions(route.began).is_empty());
         let may_have_missed_refusal =
             cx.effects.harm_to(self.call_number()) == Some(Exception::ConnectionLost);
-        let is_silent = has_only_channel
+        let is_silent = self.waits_for_own_channel(cx)
             || is_back_in_flow
             || self.customer().is_none()
-                && (self.has(Feature::Placed) || is_unknown || may_have_missed_refusal);
+                && (self.has(Feature::Placed) || self.is_unknown_source(cx) || may_have_missed_refusal);
         if is_silent {
-            self.fail_route(cx, "nothing happens");
+            self.fail_route(cx, &Failure::silent("nothing happens"));
             self.abandon(cx);
         }
         is_silent
+    }
+
+    /// Whether the PBX's INVITE may have come while its trunk was deleted.
+    fn is_unknown_source(&self, cx: &Context<'_>) -> bool {
+        self.route.as_ref().is_some_and(|route| {
+            self.script.is_outgoing()
+                && route.index == 0
+                && route.stage().0 == Stage::Start
+                && cx.operator.may_have_applied(&[Feature::Delete], route.began)
+        })
+    }
+
+    /// A placed call has the trunk's only channel itself, so no target of its queue is ever free.
+    fn waits_for_own_channel(&self, cx: &Context<'_>) -> bool {
+        self.has(Feature::Placed)
+            && cx.hosts.has(Feature::OneChannel)
+            && self.route.as_ref().is_some_and(|route| route.stage().0 == Stage::Hunt)
     }
 
     /// The legs that have no part in the conversation any more.
@@ -211,7 +230,7 @@ impl Conversation {
     }
 
     /// The cluster has ended a leg without which the conversation can't go on.
-    fn explain_end(&mut self, cx: &mut Context<'_>, how: &str) {
+    fn explain_end(&mut self, cx: &mut Context<'_>, failure: &Failure) {
         let is_ordered = self.orders.has_ended_call
             || cx.operator.may_have_applied(&[Feature::SuspendHangUp], cx.now - RELEASED_WITHIN);
         let has_left = |leg: usize| !self.legs[leg].phone.is_live();
@@ -228,12 +247,12 @@ impl Conversation {
             .as_ref()
             .is_some_and(|transfer| transfer.is_under_way() && transfer.transferor.is_none_or(has_left))
         {
-            transfer::fail_transfer(self, cx, how);
+            transfer::fail_transfer(self, cx, failure);
         } else if self.route.is_some() {
-            self.fail_route(cx, how);
+            self.fail_route(cx, failure);
         } else {
             let exception = cx.effects.harm_to(self.call_number());
-            self.verdict.fail_unless(exception, SURVIVES, format!("{how}{}", self.circumstances(cx)));
+            self.verdict.fail_unless(exception, SURVIVES, format!("{failure}{}", self.circumstances(cx)));
         }
         self.end(cx);
     }

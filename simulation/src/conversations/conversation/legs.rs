@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use machine::Instant;
 
+use super::route::Route;
 use super::{Context, Conversation, Phase, transfer};
 use crate::agent::Message;
 use crate::conversations::numbers::{Number, Party};
 use crate::conversations::oracle::{CopyKind, REQUESTS, RULES, Rate, TRANSFER};
 use crate::conversations::parties::{Change, Device, Event, Phone, codecs};
+use crate::conversations::resources::Delivery;
 use crate::conversations::script::Feature;
 use crate::conversations::tone::{Speaker, Tone};
 use crate::invariants::Exception;
@@ -69,10 +71,12 @@ impl Conversation {
     ) {
         let now = cx.now;
         let party = called.map_or(Party::Staff, |number| number.party);
-        let index = called.map(|number| number.route).or(self.routes_mut().last().map(|route| route.index));
-        let index = index.unwrap_or_default();
+        let index = called.map(|number| number.route).or_else(|| self.route_to_account(cx));
         self.check_rules(cx, device, invite, party);
-        if called.is_some() && device != Device::Carrier && self.reached.contains(&index) {
+        if let Some(Number { route: index, .. }) = called
+            && device != Device::Carrier
+            && self.reached.contains(&index)
+        {
             let number = self.call_number();
             let late = cx.effects.lateness(number).map(|_| Exception::LateMessage);
             let found = format!(
@@ -81,7 +85,8 @@ impl Conversation {
             );
             self.verdict.fail_unless(cx.effects.harm_to(number).or(late), TRANSFER, found);
         }
-        let route = self.routes_mut().find(|route| route.index == index);
+        let route = self.routes_mut().find(|route| Some(route.index) == index);
+        let index = index.unwrap_or_default();
         let status = match route {
             _ if device == Device::Carrier => 200,
             Some(route) => route.offer(now, party),
@@ -105,13 +110,7 @@ impl Conversation {
             Party::Absent => (Role::Absent(index), ABSENT_RINGS, 480),
             _ => (Role::Staff(index), self.script.rings, 200),
         };
-        // An INVITE to an account names no route, and a flow behind a transfer goes on until the next target answers.
-        let may_be_of_former_flow = called.is_none()
-            && self.is_joined()
-            && self.route.as_ref().is_some_and(|route| route.follows_flow);
-        if !may_be_of_former_flow {
-            self.check_called_once(cx, role);
-        }
+        self.check_called_once(cx, role);
         let leg = self.add_leg(cx, role, device, dialog);
         leg.rate = match device {
             _ if invite.user() == "112" => None,
@@ -193,6 +192,14 @@ impl Conversation {
         phone.hang_up(cx.now, &mut cx.devices[phone.device]);
     }
 
+    /// The route under way that calls the trunk's account.
+    fn route_to_account(&mut self, cx: &Context<'_>) -> Option<usize> {
+        let id = self.script.id;
+        let calls_account =
+            |route: &&mut Route| Delivery::new(cx.hosts, id, route.index, &route.features).calls_account();
+        self.routes_mut().find(calls_account).map(|route| route.index)
+    }
+
     fn add_leg(&mut self, cx: &Context<'_>, role: Role, device: Device, dialog: usize) -> &mut Leg {
         // The tone that has been free for longest.
         let last_use = |speaker: &Speaker| {
@@ -272,7 +279,14 @@ impl Conversation {
         }
         if let Some((action, since)) = cx.operator.ban(cx.now) {
             let began = self.routes_mut().last().map_or(cx.now, |route| route.began);
-            let call = if began <= since { "an earlier call" } else { "a new call" };
+            let is_ordered_in_flow =
+                self.transfer.as_ref().is_some_and(|transfer| transfer.transferor.is_none())
+                    || self.route.as_ref().is_some_and(|route| route.follows_flow);
+            let call = match (began <= since, is_ordered_in_flow && self.began <= since) {
+                (true, _) => "an earlier call",
+                (false, true) => "the API's transfer out of an earlier call's flow",
+                (false, false) => "a new call",
+            };
             let found =
                 format!("{call} reaches a carrier after `{}`{}", action.name(), self.circumstances(cx));
             // An attempt that was admitted before the change may be sent much later during a fault.

@@ -3,8 +3,8 @@
 //! Any action may come at any moment, so nothing here predicts the product's steps. The parties' observations decide who
 //! should be connected, and whatever differs from that has a deadline.
 //!
-//! [`Conversation`] has the life cycle and the legs. `actions`, `orders` and `transfer` act on it, and `audio`, `route` and
-//! `records` judge it.
+//! [`Conversation`] has the life cycle and the legs. `actions`, `orders` and `transfer` act on it, and `audio`, `route`,
+//! `restrictions` and `records` judge it.
 
 mod actions;
 mod audio;
@@ -12,6 +12,7 @@ mod endings;
 mod legs;
 mod orders;
 mod records;
+mod restrictions;
 mod route;
 mod transfer;
 
@@ -35,6 +36,7 @@ use crate::services::Service;
 use actions::Agenda;
 use legs::{Leg, Role};
 use orders::Orders;
+use restrictions::SilentFailure;
 use route::Route;
 use transfer::Transfer;
 
@@ -75,12 +77,10 @@ pub(super) struct Conversation {
     transfer: Option<Transfer>,
     /// The routes that have reached their person.
     reached: Vec<usize>,
-    /// Whether a transfer has taken effect.
-    is_transferred: bool,
+    /// When a transfer last took effect.
+    transferred_at: Option<Instant>,
     /// Whether the API has taken the caller from a flow.
     is_redirected_by_order: bool,
-    /// When a node first sent one of its messages into a half-open connection.
-    half_open_at: Option<Instant>,
     /// The earliest time of the next OPTIONS.
     probe_at: Instant,
     /// With whom, and since when, the customer has had an unchanged two-way session.
@@ -91,6 +91,7 @@ pub(super) struct Conversation {
     deadlines: Deadlines,
     /// What the records must report.
     events: Vec<&'static str>,
+    silent_failures: Vec<SilentFailure>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,9 +118,8 @@ impl Conversation {
             route: None,
             transfer: None,
             reached: Vec::new(),
-            is_transferred: false,
+            transferred_at: None,
             is_redirected_by_order: false,
-            half_open_at: None,
             probe_at: Instant::ZERO,
             steady: None,
             orders: Orders::default(),
@@ -127,6 +127,7 @@ impl Conversation {
             copies: Copies::default(),
             deadlines: Deadlines::default(),
             events: Vec::new(),
+            silent_failures: Vec::new(),
         }
     }
 
@@ -153,9 +154,6 @@ impl Conversation {
             self.begin(cx);
         }
         let is_active = self.has_begun() && !self.is_over();
-        if is_active && self.half_open_at.is_none() && cx.effects.is_unheard(self.call_number()) {
-            self.half_open_at = Some(cx.now);
-        }
         if is_active && (!self.is_calm(cx) || self.deadlines.is_recovering()) {
             self.verdict.disturbed_at = Some(cx.now);
         }
@@ -308,6 +306,9 @@ impl Conversation {
             (self.verdict.features.has(Feature::Play), "played"),
             (self.is_joined(), "joined"),
             (self.transfer.is_some(), "transferring"),
+            (self.transferred_at.is_some_and(|at| cx.now.since(at) < REPLICATION), "just-transferred"),
+            (self.legs.iter().any(|leg| leg.phone.is_up() && !leg.phone.is_stable()), "renegotiating"),
+            (self.orders.has_ended_call, "ended-by-order"),
             (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
             (self.is_redirected_by_order, "redirected-by-order"),
             (self.legs.iter().any(|leg| leg.phone.device == Device::SecondCarrier), "second-carrier"),
@@ -328,11 +329,12 @@ impl Conversation {
 
     /// Whether the cluster carries it as several calls.
     fn is_joined(&self) -> bool {
-        self.is_transferred || self.has(Feature::Placed)
+        self.transferred_at.is_some() || self.has(Feature::Placed)
     }
 
     fn is_calm(&self, cx: &Context<'_>) -> bool {
-        cx.conditions.is_calm(cx.now) && self.half_open_at.is_none_or(|at| cx.now.since(at) > HALF_OPEN)
+        let half_open_until = cx.effects.half_open_until(self.call_number());
+        cx.conditions.is_calm(cx.now) && half_open_until.is_none_or(|until| cx.now > until + RECONNECTION)
     }
 
     fn uses_fixed_home(&self, cx: &Context<'_>) -> bool {
@@ -369,6 +371,8 @@ impl Conversation {
 
 /// The changes by which the operator forbids new legs.
 const BANS: [Feature; 4] = [Feature::Suspend, Feature::SuspendHangUp, Feature::Block, Feature::Delete];
+/// The time by which a node's replica may lag behind a call's own node.
+const REPLICATION: Duration = Duration::from_millis(200);
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
-/// A node gives up a connection after 20 s without an acknowledgement.
-const HALF_OPEN: Duration = Duration::from_secs(22);
+/// The time for a new connection, after a half-open one has timed out.
+const RECONNECTION: Duration = Duration::from_secs(2);

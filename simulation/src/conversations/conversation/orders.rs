@@ -5,6 +5,7 @@ use std::time::Duration;
 use machine::Instant;
 use serde_json::{Value, json};
 
+use super::restrictions::Failure;
 use super::{Context, Conversation, Phase, audio, transfer};
 use crate::api::{Request, Response};
 use crate::conversations::numbers::Party;
@@ -192,6 +193,7 @@ pub(super) fn poll_orders(conversation: &mut Conversation, cx: &mut Context<'_>)
     {
         let phone = &conversation.legs[listener].phone;
         let is_owed = phone.is_stable()
+            && !phone.is_holding
             && phone.changed < since
             && conversation.transfer.is_none()
             && conversation.partner.is_some();
@@ -287,10 +289,11 @@ fn handle_refusal(
     if matches!(response.status, 400 | 500) {
         conversation.verdict.fail(REQUESTS, format!("{found}{}", conversation.circumstances(cx)));
     }
+    let failure = Failure::refused(response.status, &detail, found.clone());
     let is_connected = match order {
         Order::Search => return,
-        Order::Place => return conversation.fail_route(cx, &found),
-        Order::Transfer => return transfer::fail_transfer(conversation, cx, &found),
+        Order::Place => return conversation.fail_route(cx, &failure),
+        Order::Transfer => return transfer::fail_transfer(conversation, cx, &failure),
         Order::Play(listener) => {
             listener.is_some() && conversation.partner.is_some() && conversation.transfer.is_none()
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::legs::Leg;
-use super::{Context, Conversation};
+use super::{Context, Conversation, restrictions};
 use crate::conversations::numbers::Number;
 use crate::conversations::oracle::{
     CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PRICED, RECORDER, Recording, judge_prices, millionths,
@@ -45,6 +45,7 @@ pub(in crate::conversations) fn judge_records(
         conversation.legs.iter().filter_map(|leg| carrier_leg(conversation, cx, leg)).collect();
     judge_prices(&legs, &records, &context, &mut conversation.verdict);
     judge_links(conversation, &records, &context);
+    restrictions::judge_silent_failures(conversation, &records);
     for record in records.iter().filter(|record| millionths(&record["amount"]) != 0) {
         if record["tenant"] != cx.hosts.name().as_str() {
             conversation.verdict.fail(PRICED, format!("the tenant {} is charged{context}", record["tenant"]));
@@ -93,7 +94,7 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
     let answered = phone.answered.unwrap_or(cx.now);
     let ended = phone.ended.as_ref().map_or(cx.now, |(at, _)| *at);
     // The record of a leg that has left by a transfer lasts until the joined call ends.
-    let last = if conversation.is_transferred { conversation.ended(cx) } else { ended };
+    let last = if conversation.transferred_at.is_some() { conversation.ended(cx) } else { ended };
     let is_exact = !leg.is_timing_disturbed && conversation.verdict.disturbed_at < Some(last);
     let change = cx.operator.changes.iter().find(|change| change.action == Feature::Reprice);
     Some(CarrierLeg {

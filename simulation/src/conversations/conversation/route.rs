@@ -196,6 +196,16 @@ pub(super) fn follow_route(
     match heard {
         _ if route.follows_flow && now < route.began + Duration::from_secs(1) => {}
         Some(Tone::Menu(part)) if route.features.has(Feature::Menu) => {
+            // A key is lost if its node fails before the commit. The caller then hears the menu again, and repeats it.
+            let (stage, since) = route.stage();
+            if stage > Stage::Menu
+                && now.since(since) > Duration::from_secs(1)
+                && !is_leaving
+                && cx.conditions.has_cluster_changed(since, since)
+            {
+                route.stages.retain(|(stage, _)| *stage < Stage::Menu);
+                conversation.verdict.exceptions.insert(Exception::DigitInFault);
+            }
             let repeated = route.follow_menu(now, part);
             if repeated > REPEATED_MAX && !route.follows_flow && !is_leaving {
                 let is_delayed = cx.conditions.had_fault(&[Kind::Delay], route.began, now);

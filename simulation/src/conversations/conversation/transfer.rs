@@ -1,5 +1,6 @@
 //! Transfers by REFER, Replaces and the API (RFC 5589). I-61: each is done or undone, and its transferor learns which.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use machine::Instant;
@@ -7,6 +8,7 @@ use serde_json::json;
 
 use super::legs::Role;
 use super::orders::Order;
+use super::restrictions::{Failure, Restriction, judge_failure};
 use super::route::{Route, Stage};
 use super::{Context, Conversation, Phase, audio, orders, route};
 use crate::conversations::numbers::Party;
@@ -122,7 +124,7 @@ pub(super) fn poll_transfer(conversation: &mut Conversation, cx: &mut Context<'_
     } else if transfer.is_unreported() && route.features.has(Feature::Busy) {
         let is_over = route.offered.is_some_and(|at| cx.now.since(at) > Duration::from_secs(1));
         if is_over && transfer.is_accepted && cx.conditions.is_calm(cx.now) {
-            fail_transfer(conversation, cx, "the target is busy");
+            fail_transfer(conversation, cx, &Failure::silent("the target is busy"));
         }
     }
 }
@@ -187,7 +189,8 @@ pub(super) fn handle_transfer_event(
         _ if transfer.transferor != Some(leg) => {}
         Event::ReferResponse(..300, _) => accept_transfer(conversation, cx),
         Event::ReferResponse(status, warning) => {
-            fail_transfer(conversation, cx, &format!("REFER gets {status} {warning}"))
+            let failure = Failure::refused(status, &warning, format!("REFER gets {status} {warning}"));
+            fail_transfer(conversation, cx, &failure);
         }
         Event::Notified { id, .. } if id.is_some() && id != transfer.refer => {
             // A successor may repeat the result of this leg's earlier REFER.
@@ -211,18 +214,21 @@ pub(super) fn handle_transfer_event(
         }
         Event::Notified { status, .. } => {
             transfer.is_failure_reported = true;
-            fail_transfer(conversation, cx, &format!("NOTIFY reports {status}"));
+            fail_transfer(conversation, cx, &Failure::notified(status));
         }
         Event::Refused(..) => {}
     }
 }
 
 /// The transferor returns to the customer. The failure needs a reason.
-pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, how: &str) {
+pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, failure: &Failure) {
     let circumstances = conversation.circumstances(cx);
     let Some(transfer) = conversation.transfer.take() else { return };
-    let found =
-        format!("`{}` ({}) fails: {how}{circumstances}", transfer.step.action.name(), transfer.step.route);
+    let found = format!(
+        "`{}` ({}) fails: {failure}{circumstances}",
+        transfer.step.action.name(),
+        transfer.step.route
+    );
     let Some(route) = &transfer.route else {
         // An order that is repeated after its transfer can be refused.
         let exception = if transfer.is_unreported() {
@@ -238,7 +244,7 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
     };
     if transfer.is_unreported() && !transfer.is_accepted && route.offered.is_some() {
         // Only a 503 leaves the outcome of an order open.
-        let exception = if how.contains("gets 503") {
+        let exception = if failure.status() == Some(503) {
             conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable)
         } else {
             None
@@ -260,18 +266,19 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
             conversation.events.push("transfer-failed");
         }
     } else if transfer.transferor.is_none()
-        && how.contains("gets 409")
+        && failure.status() == Some(409)
         && conversation.route.as_ref().is_none_or(|route| route.offered.is_some())
     {
         conversation.verdict.exceptions.insert(Exception::FlowDialling);
-    } else if !may_refuse_transfer(conversation, cx, &transfer, route) {
+    } else {
         // The node that has received an order may die before it responds.
         let exception = if transfer.is_unreported() && !transfer.is_accepted {
             conversation.verdict.if_disturbed(transfer.began, Exception::Unavailable)
         } else {
             conversation.unavailable(cx, transfer.began)
         };
-        conversation.verdict.fail_unless(exception, TRANSFER, found);
+        let restrictions = transfer_restrictions(conversation, cx, &transfer, route);
+        judge_failure(conversation, failure, restrictions, exception, (TRANSFER, found));
     }
     if let Some(leg) = transfer.consultation {
         conversation.hang_up(cx, leg);
@@ -285,21 +292,33 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
     }
 }
 
-/// Whether a rule of the manual refuses a transfer.
-fn may_refuse_transfer(
+/// The rules of the manual that may refuse a transfer.
+fn transfer_restrictions(
     conversation: &Conversation,
     cx: &Context<'_>,
     transfer: &Transfer,
     route: &Route,
-) -> bool {
+) -> BTreeSet<Restriction> {
     let action = transfer.step.action;
     let needs_channel =
         action == Feature::Attended || action != Feature::Replaces && !route.features.has(Feature::External);
     let is_joined = conversation.is_joined();
-    cx.may_refuse(transfer.began)
-        || conversation.orders.has_ended_call
-        || cx.hosts.has(Feature::OneChannel) && (needs_channel || is_joined)
-        || action == Feature::Attended && conversation.orders.may_be_paused() && is_joined
+    let mut restrictions = cx.restrictions(transfer.began);
+    let awaits_response =
+        action == Feature::Replaces || action == Feature::Attended && !transfer.is_requested;
+    if awaits_response && restrictions.contains(&Restriction::Deletion) {
+        restrictions.insert(Restriction::UnknownSource);
+    }
+    if conversation.orders.has_ended_call {
+        restrictions.insert(Restriction::HangUp);
+    }
+    if cx.hosts.has(Feature::OneChannel) && (needs_channel || is_joined) {
+        restrictions.insert(Restriction::Channel);
+    }
+    if action == Feature::Attended && conversation.orders.may_be_paused() && is_joined {
+        restrictions.insert(Restriction::Pause);
+    }
+    restrictions
 }
 
 fn request_transfer(conversation: &mut Conversation, cx: &mut Context<'_>, index: usize) {
@@ -361,7 +380,7 @@ fn switch_route(conversation: &mut Conversation, cx: &Context<'_>) {
     let transfer = conversation.transfer.as_mut().expect("it has begun");
     let Some(mut route) = transfer.route.take() else { return };
     if transfer.transferor.is_some() {
-        conversation.is_transferred = true;
+        conversation.transferred_at = Some(cx.now);
     } else {
         route.follows_flow = true;
         conversation.is_redirected_by_order = true;

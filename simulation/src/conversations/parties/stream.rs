@@ -12,6 +12,7 @@ use crate::services::StreamPeer;
 pub(crate) struct Stream {
     pub number: Number,
     pub peer: StreamPeer,
+    pub opened: Instant,
     /// What the caller sends, and what it is sent.
     pub tracks: [Receiver; 2],
     /// 20 ms of the bot's tone.
@@ -19,12 +20,12 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    pub fn new(peer: StreamPeer) -> Stream {
+    pub fn new(now: Instant, peer: StreamPeer) -> Stream {
         let number =
             Number::find(&peer.stream().url).expect("nodes connect only to the URLs that they were given");
         let samples = Tone::Voice(number.conversation, Speaker::Bot).frame(FRAME);
         let frame = samples.into_iter().map(|sample| codec::encode(Law::Mu, sample)).collect();
-        Stream { number, peer, tracks: Default::default(), frame }
+        Stream { number, peer, opened: now, tracks: Default::default(), frame }
     }
 
     pub fn is_bot(&self) -> bool {

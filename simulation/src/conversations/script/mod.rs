@@ -94,6 +94,14 @@ impl Script {
         [&self.features].into_iter().chain(transfers.map(|step| &step.route))
     }
 
+    /// Whether the API may take the caller to this route from the flow of an earlier one.
+    pub(super) fn may_interrupt_flow(&self, route: usize) -> bool {
+        let mut transfers = self.steps.iter().filter(|step| step.action.is_transfer());
+        let step = route.checked_sub(1).and_then(|index| transfers.nth(index));
+        step.is_some_and(|step| step.action == Feature::ApiTransfer)
+            && self.routes().take(route).any(|earlier| earlier.has_any(&Feature::OF_FLOWS))
+    }
+
     /// Whether the PBX places the call.
     pub(super) fn is_outgoing(&self) -> bool {
         self.features.has_any(&[Feature::Outgoing, Feature::Emergency])

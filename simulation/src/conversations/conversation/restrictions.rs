@@ -1,0 +1,198 @@
+//! The rules of the manual that refuse a route or a transfer. A refusal needs its rule's status, or an event in a record.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use machine::Instant;
+use serde_json::Value;
+
+use super::{Context, Conversation};
+use crate::conversations::script::Feature;
+use crate::invariants::Exception;
+
+/// A rule that may forbid a new leg.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Restriction {
+    /// The tenant or its trunk is suspended.
+    Suspension,
+    /// The destination is on a block list.
+    Block,
+    /// The trunk and its numbers are deleted.
+    Deletion,
+    /// The tenant has reached its spending cap.
+    Cap,
+    /// The trunk has no free channel.
+    Channel,
+    /// Only one of two calls that are to be joined has its recordings paused.
+    Pause,
+    /// The API has ended the call.
+    HangUp,
+    /// The PBX of a deleted trunk sends an INVITE, which gets no response (I-36).
+    UnknownSource,
+    /// A placed call waits in a queue for the channel that it has itself.
+    OwnChannel,
+}
+
+/// How a route or a transfer has failed, as its parties observe it.
+pub(super) struct Failure {
+    /// The status that has reported it, and the Warning or the API's detail. A NOTIFY has no such reason.
+    report: Option<(u16, Option<String>)>,
+    description: String,
+}
+
+/// A failure that no party was told of. A record must report it.
+pub(super) struct SilentFailure {
+    restrictions: BTreeSet<Restriction>,
+    clause: &'static str,
+    found: String,
+    /// The exception that applies if no record does.
+    fault: Option<Exception>,
+}
+
+impl Restriction {
+    /// Whether it refuses with this status, and names itself in this reason.
+    fn explains(self, status: u16, reason: Option<&str>) -> bool {
+        // 409 is the API's status for each rule.
+        let refusals: &[(&[u16], &str)] = match self {
+            Restriction::Suspension => {
+                &[(&[403, 409, 480], "suspended:"), (&[409], "may not call this target")]
+            }
+            Restriction::Block => &[
+                (&[403, 409], "blocklist.destinations:"),
+                (&[409], "may not call this target"),
+                (&[409, 480], "delivery: no target"),
+            ],
+            Restriction::Deletion => &[
+                (&[404, 409], "is none of ours"),
+                (&[404], "there is no trunk"),
+                (&[403], "only a leg of your own trunks"),
+                (&[409], "nothing identifies the caller"),
+            ],
+            Restriction::Cap => &[(&[402], "tenant.cap_per_day:"), (&[480], "can't be forwarded")],
+            Restriction::Channel => &[(&[486, 503], "limits.concurrent:")],
+            Restriction::Pause => &[(&[403, 409], "pause or resume")],
+            Restriction::HangUp => &[(&[404, 409, 481, 487], "")],
+            Restriction::UnknownSource | Restriction::OwnChannel => &[],
+        };
+        refusals.iter().any(|(statuses, rule)| {
+            statuses.contains(&status) && reason.is_none_or(|reason| reason.contains(rule))
+        })
+    }
+}
+
+impl Failure {
+    /// A SIP or HTTP response has reported it.
+    pub fn refused(status: u16, reason: &str, description: String) -> Failure {
+        Failure { report: Some((status, Some(reason.to_owned()))), description }
+    }
+
+    /// A NOTIFY has reported it.
+    pub fn notified(status: u16) -> Failure {
+        Failure { report: Some((status, None)), description: format!("NOTIFY reports {status}") }
+    }
+
+    /// No party has got a status.
+    pub fn silent(description: &str) -> Failure {
+        Failure { report: None, description: description.to_owned() }
+    }
+
+    pub fn status(&self) -> Option<u16> {
+        self.report.as_ref().map(|(status, _)| *status)
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.description)
+    }
+}
+
+impl Context<'_> {
+    /// The restrictions that the operator, the spending cap or other conversations may have caused since a time.
+    pub(super) fn restrictions(&self, since: Instant) -> BTreeSet<Restriction> {
+        let has_applied = |actions: &[Feature]| self.operator.may_have_applied(actions, since);
+        let all = [
+            // A trunk is suspended before it is deleted.
+            (
+                Restriction::Suspension,
+                has_applied(&[Feature::Suspend, Feature::SuspendHangUp, Feature::Delete]),
+            ),
+            (Restriction::Block, has_applied(&[Feature::Block])),
+            (Restriction::Deletion, has_applied(&[Feature::Delete])),
+            (Restriction::Cap, self.is_near_cap),
+            (Restriction::Channel, self.channel_taken >= Some(since)),
+        ];
+        all.into_iter().filter(|(_, applies)| *applies).map(|(restriction, _)| restriction).collect()
+    }
+}
+
+/// Counts a failure that one of `restrictions` explains, or else `fault`. Any other is a violation.
+pub(super) fn judge_failure(
+    conversation: &mut Conversation,
+    failure: &Failure,
+    restrictions: BTreeSet<Restriction>,
+    fault: Option<Exception>,
+    (clause, found): (&'static str, String),
+) {
+    let is_explained = match &failure.report {
+        Some((status, reason)) => restrictions.iter().any(|rule| rule.explains(*status, reason.as_deref())),
+        None if restrictions.is_empty() => false,
+        None if restrictions.contains(&Restriction::UnknownSource) => true,
+        None if restrictions.contains(&Restriction::OwnChannel) => true,
+        None => {
+            return conversation.silent_failures.push(SilentFailure { restrictions, clause, found, fault });
+        }
+    };
+    let exception = if is_explained { Some(Exception::RefusedByRule) } else { fault };
+    conversation.verdict.fail_unless(exception, clause, found);
+}
+
+/// Each silent failure needs a record that its rule has refused, or an event. One of them reports only one failure.
+pub(super) fn judge_silent_failures(conversation: &mut Conversation, records: &[&Value]) {
+    let mut refusals: Vec<(u16, &str)> = records.iter().filter_map(|record| refusal_of(record)).collect();
+    let events = records.iter().filter_map(|record| record["events"].as_array()).flatten();
+    let mut events = events.filter_map(Value::as_str).filter(|event| FAILURE_EVENTS.contains(event));
+    for SilentFailure { restrictions, clause, found, fault } in
+        std::mem::take(&mut conversation.silent_failures)
+    {
+        let refusal = refusals.iter().position(|(status, reason)| {
+            restrictions.iter().any(|rule| rule.explains(*status, Some(reason)))
+        });
+        if let Some(index) = refusal {
+            refusals.remove(index);
+        }
+        let is_reported = refusal.is_some() || events.next().is_some();
+        let exception = if is_reported { Some(Exception::RefusedByRule) } else { fault };
+        let reasons: Vec<&str> = records.iter().filter_map(|record| record["reason"].as_str()).collect();
+        let found = format!(
+            "{found}; no status or event reports {restrictions:?}, and the records end with {reasons:?}"
+        );
+        conversation.verdict.fail_unless(exception, clause, found);
+    }
+}
+
+/// The status and the reason of a call that was not answered.
+fn refusal_of(record: &Value) -> Option<(u16, &str)> {
+    let status = u16::try_from(record["sip_status"].as_u64()?).ok()?;
+    (status >= 300).then_some((status, record["reason"].as_str()?))
+}
+
+/// The events by which a record reports that a target was not called.
+const FAILURE_EVENTS: [&str; 4] =
+    ["transfer-failed", "transfer-refused", "flow-without-target", "lookup-target-refused"];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_explains_only_its_own_status_and_reason() {
+        let full = "399 sim.example \"limits.concurrent: tenant0 carries 1 calls already\"";
+        assert!(Restriction::Channel.explains(503, Some(full)));
+        assert!(Restriction::Channel.explains(486, None));
+        assert!(!Restriction::Channel.explains(503, Some("no quorum")));
+        assert!(!Restriction::Channel.explains(500, None));
+        assert!(!Restriction::Suspension.explains(503, Some(full)));
+        assert!(!Restriction::UnknownSource.explains(403, None));
+    }
+}
