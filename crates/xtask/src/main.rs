@@ -23,6 +23,7 @@ mod packages;
 mod reports;
 mod requirements;
 mod scripts;
+mod seeds;
 mod shell;
 mod source;
 mod stages;

@@ -7,7 +7,7 @@ use crate::nextest::{self, Tests};
 use crate::shell::{self, Failure, PROFILE, Run};
 use crate::stages::{Action, Stages};
 use crate::{
-    alerts, compose, corpus, ebpf, fuzz, install, lint, museum, package, packages, scripts, upgrade,
+    alerts, compose, corpus, ebpf, fuzz, install, lint, museum, package, packages, scripts, seeds, upgrade,
 };
 
 /// The length of the stages whose duration varies.
@@ -99,6 +99,8 @@ fn append_prove_stages(stages: Stages) -> Stages {
         .needs(BUILD)
         .stage("deny", lint::deny)
         .stage("ebpf", ebpf::check)
+        .stage("seeds", after_build(seeds::sweep))
+        .needs(BUILD)
         .stage("kernel", || in_both_lanes(|lane| lane.select(MEDIA).env("BANYAN_KERNEL", "on")))
         .needs(BUILD_AND_PACKAGES)
         .stage("alerts", alerts::check)
@@ -134,7 +136,7 @@ pub fn product() -> Result<(), Failure> {
 fn simulation(length: Length) -> Result<(), Failure> {
     match length {
         Length::Test => Lane::Simulation.select(&format!("not {LONG_SIMULATIONS}")).run(),
-        Length::Prove => Lane::Simulation.select_for_prove("all()").run(),
+        Length::Prove => Lane::Simulation.select_for_prove("all()").full_length().run(),
     }
 }
 
@@ -193,7 +195,7 @@ mod tests {
 
     #[test]
     fn what_takes_minutes_is_a_stage_of_prove_alone() {
-        for only in ["museum", "fuzz", "upgrade"].map(|name| [name.to_owned()]) {
+        for only in ["museum", "fuzz", "upgrade", "seeds"].map(|name| [name.to_owned()]) {
             assert!(stages(Length::Test, None).select(&only, &[]).is_err());
             assert!(stages(Length::Prove, None).select(&only, &[]).is_ok());
         }

@@ -15,6 +15,9 @@ fn sim(arguments: &[&str]) -> (String, bool) {
 /// Operator mistakes are rare and occur one at a time, so each has its own run below.
 const MISTAKES: [&str; 5] = ["disk-wiped", "id-reused", "wrong-removed", "copy-restored", "clock-wrong"];
 
+/// The number of timings of a plan in which its known failure is searched.
+const TIMINGS_MAX: u32 = 20;
+
 #[test]
 fn thirty_seeds_break_no_invariant() {
     let (said, good) = sim(&["sweep", "--seeds", "101..131", "--jobs", "2"]);
@@ -63,18 +66,30 @@ fn stored_plans_break_no_invariant() {
     }
 }
 
+/// Any new field or message changes the timing of a plan, so only `cargo xtask prove` fails for an entry that is not found.
 #[test]
-fn each_known_failure_still_occurs_in_its_plans() {
+fn each_known_failure_is_searched_in_its_plans() {
+    let mut missing = Vec::new();
     for known in known_failures::ALL {
         assert!(!known.plans.is_empty(), "{}", known.name);
         for plan in known.plans {
-            let (report, _) = sim(&["sweep", "--seeds", "0..1", "--plan", plan]);
-            let line = format!("known failure {}: seeds [0]", known.name);
-            assert!(
-                report.contains(&line),
-                "{plan} no longer shows it; if it is fixed, delete the entry\n{report}"
-            );
+            let shows_failure = |timing: &u32| {
+                let (report, _) = sim(&["run", "--digest", "--plan", plan, "--seed", &timing.to_string()]);
+                assert!(report.starts_with("seed "), "{plan} can't be played");
+                report.contains(&format!("\nKNOWN {} ", known.name))
+            };
+            match (0..TIMINGS_MAX).find(shows_failure) {
+                Some(0) => {}
+                Some(timing) => println!("{}: shown by --plan {plan} --seed {timing}", known.name),
+                None => {
+                    println!("{}: not shown by {TIMINGS_MAX} timings of --plan {plan}", known.name);
+                    missing.push(plan);
+                }
+            }
         }
+    }
+    if std::env::var_os("BANYAN_PROVE").is_some() {
+        assert!(missing.is_empty(), "{missing:?}: write another plan, unless the cause has been fixed");
     }
 }
 
