@@ -60,6 +60,11 @@ pub(crate) async fn transfer(
         return Ok(Json(Transferring { id, state: "transferring" }));
     }
     let flow = if let LiveCall::Full(it) = call { it.ivr.as_ref().filter(|_| it.is_in_flow()) } else { None };
+    if flow.is_some_and(|flow| !resources.trunks.contains_key(&flow.owner)) {
+        return Err(Problem::conflict(
+            "the trunk of this call's flow has been deleted, so it can call no target",
+        ));
+    }
     let owner =
         flow.and_then(|it| resources.trunks.get(&it.owner)).filter(|it| caller.sees(it.tenant.as_ref()));
     if let Some((owner, to)) = owner.zip(wanted.to.as_ref()) {
