@@ -187,7 +187,7 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["direct-call-misses-flow-audio", "direct-call-misses-bot"],
         invariant: "I-66",
         texts: &["the customer does not hear", "the music|the bot"],
-        circumstances: &["direct", "joined"],
+        circumstances: &["direct", "joined", "in-flow"],
         faults: &[],
     },
     KnownFailure {
@@ -253,6 +253,7 @@ pub const ALL: &[KnownFailure] = &[
         name: "direct-call-reuses-version",
         plans: &["direct-call-reuses-version"],
         invariant: "I-12",
+        // Only with direct media does our description have a party's address, 10.0.64.x.
         texts: &["call #999", "another description under version", ": None|: Some((\"c=IN IP4 10.0.64."],
         circumstances: &[],
         faults: &[],
@@ -307,15 +308,15 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["deleted-trunk-loses-price"],
         invariant: "I-71",
         texts: &["the rate Outgoing is not charged|the rate Ported is not charged", "charged [], expected"],
-        circumstances: &["trunk-deleted"],
+        circumstances: &["deleted-while-ringing"],
         faults: &[],
     },
     KnownFailure {
         name: "hang-up-order-loses-bye",
         plans: &["hang-up-order-loses-bye"],
         invariant: "I-44",
-        texts: &["is not released"],
-        circumstances: &["ended-by-order", "cluster-changed"],
+        texts: &["the customer is not released"],
+        circumstances: &["ended-by-order-while-ringing", "cluster-changed"],
         faults: &[],
     },
     KnownFailure {

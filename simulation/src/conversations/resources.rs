@@ -55,15 +55,15 @@ impl<'a> Delivery<'a> {
         }
     }
 
-    /// Whether its person is called at the trunk's account. Such an INVITE names no route, so of two routes that can call
-    /// their targets at the same time, only the earlier one uses the account.
+    /// Whether its person is called at the trunk's account. Such an INVITE names no route, so a flow from which the API may
+    /// take the caller leaves the account to the API's target.
     pub fn calls_account(&self) -> bool {
         let mut scripts = self.hosts.script.conversations.iter();
         let script =
             scripts.find(|script| script.id == self.number.conversation).expect("it is the tenant's");
         self.hosts.is_registered()
             && !self.features.has_any(&[Feature::Forward, Feature::Redirect, Feature::External])
-            && !script.may_interrupt_flow(self.number.route)
+            && !(self.flow().is_some() && script.has_api_transfer_after(self.number.route))
     }
 
     fn lookup(&self) -> Option<String> {

@@ -219,6 +219,11 @@ impl Effects {
         self.lock().affected.get(&number).map_or(Duration::ZERO, Delivery::total_delay)
     }
 
+    /// Whether the network withheld a message of a callee's second fork at some time of an interval.
+    pub fn was_fork_in_transit(&self, number: u32, from: Instant, until: Instant) -> bool {
+        self.lock().affected.get(&number).is_some_and(|delivery| delivery.was_fork_in_transit(from, until))
+    }
+
     /// Records that a call got no address for a target, or a wrong one. It counts only after a DNS fault.
     pub fn misresolve(&self, number: u32) {
         let mut done = self.lock();

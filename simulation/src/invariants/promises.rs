@@ -168,17 +168,8 @@ fn is_planned(end: &End, story: &Story, judged: &Judged<'_>) -> bool {
         Outcome::Broken(violation @ Violation::UnexpectedResponse { status, method: "INVITE" }) => {
             is_challenge(violation, judged) || was_pending(*status, end, *at + judged.delay(), story)
         }
-        Outcome::Broken(Violation::ForkLeft | Violation::Missing { header: "ACK of a second answer" }) => {
-            end.answered.is_some_and(|answered| is_fork_in_transit(at.since(answered), judged.delay()))
-        }
         Outcome::HungUp | Outcome::TimedOut(_) | Outcome::Broken(_) => false,
     }
-}
-
-/// Whether a call has ended before the deadline for releasing its second fork, which answers right after the first. As any
-/// deadline, it grows by the time that the call's messages have lost.
-fn is_fork_in_transit(duration: Duration, delay: Duration) -> bool {
-    !delay.is_zero() && duration < delay + CROSSES
 }
 
 /// The exception that covers an end's unplanned outcome, if any.
@@ -253,6 +244,11 @@ fn exception_for_violation(
         }
         Violation::UnexpectedResponse { status: 481, method: "INVITE" } => {
             is_after_the_other(end, at, story, judged).then_some(Exception::RequestAfterEnd)
+        }
+        Violation::ForkLeft | Violation::Missing { header: "ACK of a second answer" }
+            if judged.effects.was_fork_in_transit(judged.number, at - CROSSES, at) =>
+        {
+            Some(Exception::HarmedMessage)
         }
         Violation::Missing { header: "ACK of a second answer" } => {
             judged.effects.any_took_none(end.began, at).then_some(Exception::ByeBeforeAck)

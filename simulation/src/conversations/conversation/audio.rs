@@ -118,9 +118,9 @@ pub(super) fn expected_silence(conversation: &Conversation, cx: &Context<'_>) ->
     for (index, stream) in conversation.streams.iter().enumerate().filter(|(_, stream)| stream.is_bot()) {
         // A caller that was transferred to a flow stays there until the API's next target answers.
         let may_stay = conversation.is_joined() && !conversation.reached.contains(&stream.number.route);
-        // A flow goes on with its next step if the API's target is lost or refused. The route's deadline judges that.
-        let is_in_former_flow =
-            |route: &Route| route.follows_flow && (may_stay || stream.opened > route.began);
+        let is_next_step =
+            |route: &Route| stream.opened > route.began && conversation.may_be_back_in_flow(cx);
+        let is_in_former_flow = |route: &Route| route.follows_flow && (may_stay || is_next_step(route));
         if !routes().any(|route| route.index == stream.number.route || is_in_former_flow(route)) {
             outsiders.push((Endpoint::Bot(index), "the bot".to_owned()));
         }

@@ -124,7 +124,8 @@ impl Conversation {
             restrictions.clear();
         }
         let found = format!("the route ({features}) fails: {failure}{}", self.circumstances(cx));
-        judge_failure(self, failure, restrictions, self.unavailable(cx, since), (SURVIVES, found));
+        let index = self.route.as_ref().map_or(0, |route| route.index);
+        judge_failure(self, (index, failure), restrictions, self.unavailable(cx, since), (SURVIVES, found));
         self.end(cx);
     }
 
@@ -139,14 +140,13 @@ impl Conversation {
             }
             return is_silent;
         }
-        let Some(route) = &self.route else { return false };
-        // A flow goes on if the target that the API has named is lost or refused.
-        let is_back_in_flow = route.follows_flow
-            && (self.lost_message(cx).is_some() || !cx.restrictions(route.began).is_empty());
+        if self.route.is_none() {
+            return false;
+        }
         let may_have_missed_refusal =
             cx.effects.harm_to(self.call_number()) == Some(Exception::ConnectionLost);
         let is_silent = self.waits_for_own_channel(cx)
-            || is_back_in_flow
+            || self.may_be_back_in_flow(cx)
             || self.customer().is_none()
                 && (self.has(Feature::Placed) || self.is_unknown_source(cx) || may_have_missed_refusal);
         if is_silent {
@@ -154,6 +154,14 @@ impl Conversation {
             self.abandon(cx);
         }
         is_silent
+    }
+
+    /// A flow goes on with its next step if the target that the API has named is lost or refused.
+    pub(super) fn may_be_back_in_flow(&self, cx: &Context<'_>) -> bool {
+        self.route.as_ref().is_some_and(|route| {
+            route.follows_flow
+                && (self.lost_message(cx).is_some() || !cx.restrictions(route.began).is_empty())
+        })
     }
 
     /// Whether the PBX's INVITE may have come while its trunk was deleted.

@@ -31,7 +31,8 @@ pub(super) struct Leg {
     pub was_connected: bool,
     /// When it ends its hold.
     pub resume_at: Option<Instant>,
-    is_answer_handled: bool,
+    /// When the ACK of its answer was sent or received.
+    pub confirmed_at: Option<Instant>,
     is_end_handled: bool,
 }
 
@@ -163,9 +164,12 @@ impl Conversation {
             leg.phone.poll(cx.now, &mut cx.devices[leg.phone.device]);
             let is_just_ended =
                 leg.phone.ended.as_ref().is_some_and(|(at, _)| cx.now.since(*at) < Duration::from_secs(1));
-            leg.is_timing_disturbed |= is_disturbed && !leg.is_answer_handled;
+            leg.is_timing_disturbed |= is_disturbed && leg.confirmed_at.is_none();
             leg.is_timing_disturbed |= is_just_ended && (is_disturbed || !cx.conditions.is_calm(cx.now));
-            let is_answered = leg.phone.is_confirmed && !std::mem::replace(&mut leg.is_answer_handled, true);
+            let is_answered = leg.phone.is_confirmed && leg.confirmed_at.is_none();
+            if is_answered {
+                leg.confirmed_at = Some(cx.now);
+            }
             let has_ended = !leg.phone.is_live() && !std::mem::replace(&mut leg.is_end_handled, true);
             for event in std::mem::take(&mut leg.phone.events) {
                 match event {
@@ -229,7 +233,7 @@ impl Conversation {
             is_timing_disturbed: false,
             was_connected: false,
             resume_at: None,
-            is_answer_handled: false,
+            confirmed_at: None,
             is_end_handled: false,
         });
         if self.uses_fixed_home(cx) {

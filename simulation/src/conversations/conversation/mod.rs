@@ -92,6 +92,8 @@ pub(super) struct Conversation {
     /// What the records must report.
     events: Vec<&'static str>,
     silent_failures: Vec<SilentFailure>,
+    /// The transfers whose target has failed, as their parties have observed. Each has an event of its own.
+    transfers_seen_to_fail: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,6 +130,7 @@ impl Conversation {
             deadlines: Deadlines::default(),
             events: Vec::new(),
             silent_failures: Vec::new(),
+            transfers_seen_to_fail: 0,
         }
     }
 
@@ -308,7 +311,7 @@ impl Conversation {
             (self.transfer.is_some(), "transferring"),
             (self.transferred_at.is_some_and(|at| cx.now.since(at) < REPLICATION), "just-transferred"),
             (self.legs.iter().any(|leg| leg.phone.is_up() && !leg.phone.is_stable()), "renegotiating"),
-            (self.orders.has_ended_call, "ended-by-order"),
+            (self.orders.has_ended_ringing_call, "ended-by-order-while-ringing"),
             (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
             (self.is_redirected_by_order, "redirected-by-order"),
             (self.legs.iter().any(|leg| leg.phone.device == Device::SecondCarrier), "second-carrier"),
@@ -319,12 +322,24 @@ impl Conversation {
             (cx.hosts.has(Feature::Direct), "direct"),
             (cx.hosts.has(Feature::OneChannel), "one-channel"),
             (cx.operator.may_have_applied(&[Feature::Delete], self.began), "trunk-deleted"),
+            (self.was_deleted_while_ringing(cx), "deleted-while-ringing"),
             (self.verdict.disturbed_at.is_some(), "disturbed"),
             (self.uses_fixed_home(cx), "fixed-home"),
         ];
         let words: Vec<&str> =
             words.into_iter().filter(|(applies, _)| *applies).map(|(_, word)| word).collect();
         format!(" [{}]", words.join(" "))
+    }
+
+    /// Whether the trunk may have been deleted between the INVITE of a carrier's leg and its ACK.
+    fn was_deleted_while_ringing(&self, cx: &Context<'_>) -> bool {
+        let deletions = || cx.operator.changes.iter().filter(|change| change.action == Feature::Delete);
+        self.legs.iter().filter(|leg| leg.rate.is_some()).any(|leg| {
+            deletions().any(|deletion| {
+                leg.confirmed_at > Some(deletion.requested)
+                    && deletion.finished.is_none_or(|finished| leg.phone.began < finished)
+            })
+        })
     }
 
     /// Whether the cluster carries it as several calls.

@@ -30,6 +30,8 @@ pub(super) struct Orders {
     prompt: Option<(Instant, Option<usize>)>,
     /// Whether the API was told to end the call.
     pub has_ended_call: bool,
+    /// Whether that was before the customer's leg was answered.
+    pub has_ended_ringing_call: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,6 +138,7 @@ pub(super) fn begin_order(conversation: &mut Conversation, cx: &Context<'_>, ste
         }
         Feature::ApiHangUp => {
             conversation.orders.has_ended_call = true;
+            conversation.orders.has_ended_ringing_call = conversation.customer().is_none();
             send(conversation, cx, Order::HangUp, request("DELETE", path(conversation), ""));
         }
         _ => return false,

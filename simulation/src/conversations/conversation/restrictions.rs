@@ -7,6 +7,7 @@ use machine::Instant;
 use serde_json::Value;
 
 use super::{Context, Conversation};
+use crate::conversations::numbers::Number;
 use crate::conversations::script::Feature;
 use crate::invariants::Exception;
 
@@ -42,6 +43,8 @@ pub(super) struct Failure {
 
 /// A failure that no party was told of. A record must report it.
 pub(super) struct SilentFailure {
+    /// The index of the route that has failed.
+    route: usize,
     restrictions: BTreeSet<Restriction>,
     clause: &'static str,
     found: String,
@@ -67,6 +70,7 @@ impl Restriction {
                 (&[404], "there is no trunk"),
                 (&[403], "only a leg of your own trunks"),
                 (&[409], "nothing identifies the caller"),
+                (&[409], "has been deleted"),
             ],
             Restriction::Cap => &[(&[402], "tenant.cap_per_day:"), (&[480], "can't be forwarded")],
             Restriction::Channel => &[(&[486, 503], "limits.concurrent:")],
@@ -129,7 +133,7 @@ impl Context<'_> {
 /// Counts a failure that one of `restrictions` explains, or else `fault`. Any other is a violation.
 pub(super) fn judge_failure(
     conversation: &mut Conversation,
-    failure: &Failure,
+    (route, failure): (usize, &Failure),
     restrictions: BTreeSet<Restriction>,
     fault: Option<Exception>,
     (clause, found): (&'static str, String),
@@ -140,28 +144,31 @@ pub(super) fn judge_failure(
         None if restrictions.contains(&Restriction::UnknownSource) => true,
         None if restrictions.contains(&Restriction::OwnChannel) => true,
         None => {
-            return conversation.silent_failures.push(SilentFailure { restrictions, clause, found, fault });
+            return conversation.silent_failures.push(SilentFailure {
+                route,
+                restrictions,
+                clause,
+                found,
+                fault,
+            });
         }
     };
     let exception = if is_explained { Some(Exception::RefusedByRule) } else { fault };
     conversation.verdict.fail_unless(exception, clause, found);
 }
 
-/// Each silent failure needs a record that its rule has refused, or an event. One of them reports only one failure.
+/// Each silent failure needs a record of its route that its rule has refused, or an event of its own.
 pub(super) fn judge_silent_failures(conversation: &mut Conversation, records: &[&Value]) {
-    let mut refusals: Vec<(u16, &str)> = records.iter().filter_map(|record| refusal_of(record)).collect();
     let events = records.iter().filter_map(|record| record["events"].as_array()).flatten();
-    let mut events = events.filter_map(Value::as_str).filter(|event| FAILURE_EVENTS.contains(event));
-    for SilentFailure { restrictions, clause, found, fault } in
+    let mut events = events
+        .filter_map(Value::as_str)
+        .filter(|event| FAILURE_EVENTS.contains(event))
+        .skip(conversation.transfers_seen_to_fail);
+    for SilentFailure { route, restrictions, clause, found, fault } in
         std::mem::take(&mut conversation.silent_failures)
     {
-        let refusal = refusals.iter().position(|(status, reason)| {
-            restrictions.iter().any(|rule| rule.explains(*status, Some(reason)))
-        });
-        if let Some(index) = refusal {
-            refusals.remove(index);
-        }
-        let is_reported = refusal.is_some() || events.next().is_some();
+        let has_event = events.next().is_some();
+        let is_reported = has_event || records.iter().any(|record| is_refusal(record, route, &restrictions));
         let exception = if is_reported { Some(Exception::RefusedByRule) } else { fault };
         let reasons: Vec<&str> = records.iter().filter_map(|record| record["reason"].as_str()).collect();
         let found = format!(
@@ -171,10 +178,14 @@ pub(super) fn judge_silent_failures(conversation: &mut Conversation, records: &[
     }
 }
 
-/// The status and the reason of a call that was not answered.
-fn refusal_of(record: &Value) -> Option<(u16, &str)> {
-    let status = u16::try_from(record["sip_status"].as_u64()?).ok()?;
-    (status >= 300).then_some((status, record["reason"].as_str()?))
+/// Whether a record is that of a call to a route which one of these rules has refused.
+fn is_refusal(record: &Value, route: usize, restrictions: &BTreeSet<Restriction>) -> bool {
+    // A call to a flow by its name has no route's number.
+    let called = record["to"].as_str().and_then(Number::find);
+    let status =
+        record["sip_status"].as_u64().and_then(|status| u16::try_from(status).ok()).unwrap_or_default();
+    called.is_none_or(|number| number.route == route)
+        && restrictions.iter().any(|rule| rule.explains(status, record["reason"].as_str().or(Some(""))))
 }
 
 /// The events by which a record reports that a target was not called.

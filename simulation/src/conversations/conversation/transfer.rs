@@ -257,7 +257,11 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
         conversation.verdict.exceptions.insert(Exception::CutShort);
         return conversation.abandon(cx);
     }
-    if route.features.has(Feature::Busy) && (route.offered.is_some() || transfer.is_passed_on) {
+    let is_busy = route.features.has(Feature::Busy) && route.offered.is_some();
+    if !transfer.is_passed_on && (transfer.is_failure_reported || is_busy) {
+        conversation.transfers_seen_to_fail += 1;
+    }
+    if is_busy || route.features.has(Feature::Busy) && transfer.is_passed_on {
         conversation.note(Feature::Busy);
         conversation.note(transfer.step.action);
         if !transfer.is_passed_on
@@ -278,7 +282,7 @@ pub(super) fn fail_transfer(conversation: &mut Conversation, cx: &mut Context<'_
             conversation.unavailable(cx, transfer.began)
         };
         let restrictions = transfer_restrictions(conversation, cx, &transfer, route);
-        judge_failure(conversation, failure, restrictions, exception, (TRANSFER, found));
+        judge_failure(conversation, (route.index, failure), restrictions, exception, (TRANSFER, found));
     }
     if let Some(leg) = transfer.consultation {
         conversation.hang_up(cx, leg);

@@ -94,12 +94,10 @@ impl Script {
         [&self.features].into_iter().chain(transfers.map(|step| &step.route))
     }
 
-    /// Whether the API may take the caller to this route from the flow of an earlier one.
-    pub(super) fn may_interrupt_flow(&self, route: usize) -> bool {
-        let mut transfers = self.steps.iter().filter(|step| step.action.is_transfer());
-        let step = route.checked_sub(1).and_then(|index| transfers.nth(index));
-        step.is_some_and(|step| step.action == Feature::ApiTransfer)
-            && self.routes().take(route).any(|earlier| earlier.has_any(&Feature::OF_FLOWS))
+    /// Whether a transfer by the API follows a route.
+    pub(super) fn has_api_transfer_after(&self, route: usize) -> bool {
+        let transfers = self.steps.iter().filter(|step| step.action.is_transfer());
+        transfers.skip(route).any(|step| step.action == Feature::ApiTransfer)
     }
 
     /// Whether the PBX places the call.
