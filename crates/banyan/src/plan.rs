@@ -1,5 +1,6 @@
 //! `plan`: how many channels to buy, and what they need.
 
+use node::Capacity;
 use serde_json::json;
 
 use crate::cli::{Expected, Format, PlanArgs};
@@ -46,13 +47,19 @@ fn channels(expected: &Expected) -> u64 {
     }
 }
 
+/// The media ports that carry so many ordinary calls at one node.
+fn ports_for(calls: u64) -> u64 {
+    let with_reserve = Capacity::calls_with_reserve(usize::try_from(calls).unwrap_or(usize::MAX));
+    (with_reserve as u64).saturating_mul(PORTS_PER_CALL)
+}
+
 #[derive(Debug, PartialEq, Eq)]
 struct Plan {
     channels: u64,
     nodes: u64,
     /// Of each node.
     cores: u64,
-    /// At each node.
+    /// At each node, with the reserve for emergency calls.
     ports: u64,
     /// In each direction, at all nodes together.
     kbit_per_second: u64,
@@ -71,7 +78,7 @@ impl Plan {
             channels,
             nodes,
             cores,
-            ports: channels.min(each) * PORTS_PER_CALL,
+            ports: ports_for(channels.min(each)),
             kbit_per_second: (channels * 2 * BITS_PER_LEG).div_ceil(1_000),
             transcoded: 0,
             recorded: 0,
@@ -143,7 +150,7 @@ impl Plan {
             "channels   {channels:>7}  the most calls at once: buy these, and set limits.concurrent = {channels}\n\
              nodes      {nodes:>7}  one may die, and the others carry every call\n\
              cores      {cores:>7}  in each node\n\
-             ports      {ports:>7}  UDP at each node, four a call: [media] ports = \"{first}-{last}\", open in the firewall\n\
+             ports      {ports:>7}  UDP at each node, four a call and the emergency reserve: [media] ports = \"{first}-{last}\", open in the firewall\n\
              bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{mostly}"
         )
     }
@@ -180,11 +187,23 @@ mod tests {
     #[test]
     fn channels_say_what_they_need() {
         // 87.2 kbit/s is what a leg of G.711 takes on Ethernet, one way.
+        // 2 % of 307 calls are 7, and of 2,041 calls 41, rounded up.
         let plan = Plan::of(300, 2);
-        assert_eq!((plan.nodes, plan.ports, plan.kbit_per_second), (3, 1_200, 52_320));
+        assert_eq!((plan.nodes, plan.ports, plan.kbit_per_second), (3, 1_228, 52_320));
         let plan = Plan::of(3_000, 2);
-        assert_eq!((plan.nodes, plan.ports), (3, 8_000));
+        assert_eq!((plan.nodes, plan.ports), (3, 8_164));
         assert_eq!(Plan::of(3_000, 8).nodes, 3);
+    }
+
+    #[test]
+    fn the_planned_ports_carry_all_channels_beside_the_emergency_reserve() {
+        for channels in 1..=13_000 {
+            let last = u16::try_from(10_000 + Plan::of(channels, 16).ports - 1).expect("a port");
+            let capacity = Capacity::of(&(10_000..=last), std::time::Duration::ZERO);
+            let reserve = capacity.emergency_reserve() as u64;
+            assert!(reserve > 0, "{channels}");
+            assert_eq!(u64::from(capacity.at_once) - reserve, channels);
+        }
     }
 
     #[test]

@@ -76,6 +76,19 @@ impl Capacity {
         emergency_reserve(self.at_once as usize)
     }
 
+    /// The calls that a range needs ports for, so that `ordinary` calls fit beside the emergency reserve.
+    pub fn calls_with_reserve(ordinary: usize) -> usize {
+        // A range for one call has no reserve. The reserve grows with the range, so it is added until it fits.
+        let mut calls = ordinary.saturating_add(1);
+        loop {
+            let needed = ordinary.saturating_add(emergency_reserve(calls));
+            if needed == calls {
+                return calls;
+            }
+            calls = needed;
+        }
+    }
+
     /// The sustainable calls per second, if each lasts `length` and every port rests afterwards.
     pub fn per_second(self, length: Duration) -> u32 {
         let taken_ms = (length + self.rest).as_millis().max(1);
