@@ -364,6 +364,7 @@ pub(crate) async fn put_all(
         }
         let mut report = report(&applied, &before, &set, dry_run);
         report.warnings.extend(conflicts);
+        report.warnings.extend(set.kept_key_warnings(version));
         return Ok(Json(report));
     }
     Err(busy())

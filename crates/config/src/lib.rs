@@ -152,6 +152,11 @@ impl ResourceSet {
         self.omitted.fill(&mut self.resources, stored, version)
     }
 
+    /// After [`keep_omitted`](Self::keep_omitted): warnings that name the keys whose kept value is not their default.
+    pub fn kept_key_warnings(&self, version: u32) -> Vec<String> {
+        self.omitted.warnings(&self.resources, version)
+    }
+
     /// Makes this set an edit of `original`: a key that was deleted from the text gets its default.
     pub fn mark_as_edit_of(&mut self, original: &ResourceSet) {
         self.omitted.intersect(&original.omitted);

@@ -43,8 +43,6 @@ impl Omitted {
             let stored = stored(resource.kind(), resource.name());
             let mut as_new = resource.clone();
             for key in keys {
-                let keep =
-                    if profiles::added_key(resource) == Some(*key) { profiles::keep } else { Resource::keep };
                 keep(resource, key, stored.as_ref(), version);
                 keep(&mut as_new, key, None, version);
             }
@@ -53,6 +51,43 @@ impl Omitted {
         }
         depends
     }
+
+    /// For a set that is filled in: a warning for each key whose kept value differs from that of a new resource.
+    pub(crate) fn warnings(&self, set: &[Resource], version: u32) -> Vec<String> {
+        let mut kept: BTreeMap<(Kind, &str), Vec<&str>> = BTreeMap::new();
+        for (position, keys) in &self.0 {
+            let Some(resource) = set.get(*position) else { continue };
+            for key in keys {
+                let mut as_new = resource.clone();
+                keep(&mut as_new, key, None, version);
+                if as_new != *resource {
+                    kept.entry((resource.kind(), *key)).or_default().push(resource.name());
+                }
+            }
+        }
+        kept.into_iter().map(|((kind, key), names)| warning(kind, key, &names)).collect()
+    }
+}
+
+/// Gives a key its stored value, or that of a new resource.
+fn keep(resource: &mut Resource, key: &str, stored: Option<&Resource>, version: u32) {
+    if profiles::added_key(resource) == Some(key) {
+        profiles::keep(resource, key, stored, version);
+    } else {
+        resource.keep(key, stored, version);
+    }
+}
+
+fn warning(kind: Kind, key: &str, names: &[&str]) -> String {
+    let listed: Vec<String> = names.iter().take(NAMES_MAX).map(|name| format!("`{name}`")).collect();
+    let more = match names.len() - listed.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    format!(
+        "{kind} {}{more}: `{key}` is omitted, so its stored value is kept; write the key to change it",
+        listed.join(", ")
+    )
 }
 
 /// [`Kind::kept_keys`], computed once, and the key that a trunk's profile has gained.
@@ -71,3 +106,6 @@ fn omitted_by(item: &Item) -> Vec<&'static str> {
     }
     keys
 }
+
+/// The most resources that one warning names.
+const NAMES_MAX: usize = 10;

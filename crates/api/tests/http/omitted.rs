@@ -44,3 +44,26 @@ async fn a_setting_with_an_older_value_gets_its_default_only_at_creation() {
         }
     }
 }
+
+#[tokio::test]
+async fn apply_names_each_key_that_keeps_another_value_than_its_default() {
+    let bench = Bench::shared().await;
+    let gateway = "[[gateway]]\nname = 'kept'\ntargets = ['sip:127.0.0.9']\nprobe.interval = '0s'";
+    let route = "[[route]]\nname = 'kept'\ngateways = ['kept']";
+    let tariff = "[[tariff]]\nname = 'kept'\ncurrency = 'EUR'";
+    let trunk = "[[trunk]]\nname = 'kept'\nprofile = 'flip'\naccess.networks = ['192.0.2.77/32']";
+    for (kind, resource, key, value) in [
+        ("gateway", gateway, "takes_extensions", "true"),
+        ("route", route, "takes_extensions", "true"),
+        ("tariff", tariff, "rates", "[{ prefix = '+31', per_minute = '0.01' }]"),
+        ("trunk", trunk, "timers.progress", "'off'"),
+    ] {
+        let written = format!("{key} = {value}");
+        let expected = format!("{kind} `kept`: `{key}` is omitted, so its stored value is kept");
+        for (line, count) in [("", 0), ("", 0), (written.as_str(), 0), ("", 1)] {
+            let warnings = bench.applied(&format!("{resource}\n{line}")).await["warnings"].to_string();
+            assert_eq!(warnings.matches("is omitted").count(), count, "{kind} with `{line}`: {warnings}");
+            assert_eq!(warnings.matches(&expected).count(), count, "{warnings}");
+        }
+    }
+}
