@@ -31,6 +31,13 @@ impl Delivery {
         }
     }
 
+    /// Whether a response ends the hunt through the targets of a flow's step. The default list ends none: a busy agent
+    /// must not block a queue.
+    pub fn ends_hunt(&self, status: u16) -> bool {
+        self.stop_on.iter().any(|pattern| pattern.matches(status))
+            && self.stop_on != Delivery::default().stop_on
+    }
+
     /// The action after an attempt. `progressed`: a provisional response other than 100 was relayed.
     ///
     /// A 6xx ends the search (RFC 3261 §16.7 step 5), unless `failover_on` lists that code: some carriers block with 603.

@@ -57,6 +57,47 @@ fn the_second_agent_is_called_whatever_the_first_responds() {
 }
 
 #[test]
+fn a_trunks_own_stop_on_ends_the_hunt_only_for_its_statuses() {
+    for step in ["queue", "connect"] {
+        let ladder = cluster(&format!("{step} = {{ {AGENTS} }}"));
+        ladder.set("trunk desk", "delivery.stop_on = ['603']");
+        let [first, second] = agents(&ladder);
+        let carrier = ladder.udp("198.51.100.1");
+        let caller = call(carrier);
+        first.is_called().responds(486);
+        second.is_called().responds(200).receives("ACK").hangs_up_on(caller);
+
+        call(carrier);
+        first.is_called().responds(603);
+        ladder.wait(Duration::from_secs(1));
+        second.is_not_called();
+    }
+}
+
+#[test]
+fn stop_on_of_the_flows_trunk_or_of_the_gateway_holds_for_targets_elsewhere() {
+    for (resource, first_target, address) in [
+        ("trunk desk", "number:+31612345671", "198.51.100.1"),
+        ("gateway carrier", "number:+31612345671", "198.51.100.1"),
+        ("trunk desk", "number:+31201110002", "203.0.113.77"),
+        ("trunk home", "number:+31201110002", "203.0.113.77"),
+    ] {
+        let ladder = cluster(&format!("connect = ['{first_target}', 'sip:two@192.0.2.2']"));
+        ladder.add(
+            "trunk = [{ name = 'home', delivery.targets = ['sip:203.0.113.77'] }]
+             number = [{ e164 = '+31201110002', trunk = 'home' }]",
+        );
+        let [carrier, second] = ["198.51.100.1", "192.0.2.2"].map(|at| ladder.udp(at));
+        let first = if address == "198.51.100.1" { carrier } else { ladder.udp(address) };
+        ladder.set(resource, "delivery.stop_on = ['6xx']");
+        call(carrier);
+        first.is_called().responds(603);
+        ladder.wait(Duration::from_secs(1));
+        second.is_not_called();
+    }
+}
+
+#[test]
 fn a_successor_continues_the_hunt_with_the_same_ring_timeout() {
     let ladder = cluster(&format!("queue = {{ {AGENTS} }}"));
     let [first, second] = agents(&ladder);

@@ -19,7 +19,8 @@ settings! {
         2 failover: Vec<TargetSpec> = Vec::new(), Any;
         /// Responses that cause failover. A 6xx counts only if listed by its code, and not also in `stop_on`.
         3 failover_on: Vec<StatusPattern> = vec![StatusPattern::Code(408), StatusPattern::Class(5)], Any;
-        /// Responses after which no further target is tried.
+        /// Responses after which no further target is tried. The default list does not end a
+        /// [hunt](../calls/ivr.md#hunting); any other does.
         4 stop_on: Vec<StatusPattern> = [486, 600, 603].map(StatusPattern::Code).to_vec(), Any;
         /// Whether further targets are tried once ringing has been relayed to the caller.
         5 after_progress: AfterProgress = AfterProgress::Stop, OneOf;

@@ -68,8 +68,7 @@ impl Dialer {
             next.onward =
                 redirect.transpose().map_err(|why| unfollowed = Some(why)).ok().flatten().unwrap_or_default();
             let after = if next.onward.is_empty() {
-                self.next_target(cx, target, status, view.is_some())
-                    .or_else(|| self.hunt.and_then(|_| hunt::next_person(&self.admit.plan.targets, target)))
+                self.next_after_failure(cx, target, status, view.is_some())
             } else {
                 Some(target + 1)
             };
@@ -144,6 +143,27 @@ impl Dialer {
         });
         self.hosts.passed += u16::from(hunts);
         hunts
+    }
+
+    /// The target that follows a failed one: by the rules of failover, and in a hunt the next person.
+    fn next_after_failure(
+        &self,
+        identity: &Identity,
+        current: u16,
+        status: u16,
+        is_response: bool,
+    ) -> Option<u16> {
+        let failover = self.next_target(identity, current, status, is_response);
+        if self.hunt.is_none() {
+            return failover;
+        }
+        let targets = &self.admit.plan.targets;
+        let next_person = hunt::next_person(targets, current);
+        if is_response && hunt::is_stopped(identity.resources(), targets, current, status) {
+            // Another way to the same person is still a matter of failover.
+            return failover.filter(|next| next_person.is_none_or(|person| *next < person));
+        }
+        failover.or(next_person)
     }
 
     /// The first target after `current` that may be tried after `status`.

@@ -1,9 +1,12 @@
-//! Hunting: the targets of a queue or a menu are different people, so no response of one ends the search.
+//! Hunting: the targets of a queue or a menu are different people, so the response of one ends the search only if a
+//! trunk or gateway has its own `stop_on`.
 
 use std::time::Duration;
 
 use machine::Instant;
-use trunk::{Name, Party, Target};
+use trunk::{Name, Party, Resources, Target};
+
+use crate::wire::context::settings;
 
 /// The limits of one round through the targets of a flow's step.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +24,27 @@ impl Hunt {
     pub(super) fn limit_ring(self, now: Instant, ring: Duration) -> Duration {
         self.deadline.map_or(ring, |deadline| ring.min(deadline.since(now)))
     }
+}
+
+/// Whether the response of the target `current` ends the hunt, by the `stop_on` of the called party, of the trunk that
+/// forwards the call there, or of the trunk whose flow hunts.
+pub(super) fn is_stopped(resources: &Resources, targets: &[Target], current: u16, status: u16) -> bool {
+    let Some((failed, earlier)) = targets.get(..=usize::from(current)).and_then(<[Target]>::split_last)
+    else {
+        return false;
+    };
+    // An unfollowed redirect counts as unreachable, and a look-up's status is no callee's response.
+    if status < 400 || failed.lookup().is_some() {
+        return false;
+    }
+    let flow = earlier.iter().rfind(|target| target.flow().is_some());
+    let forwarding = failed.forwarded.as_ref().and_then(|forwarded| resources.trunks.get(&forwarded.trunk));
+    let deciding = [
+        settings(resources, &failed.party),
+        forwarding.map(|trunk| &trunk.settings),
+        flow.and_then(|flow| settings(resources, &flow.party)),
+    ];
+    deciding.into_iter().flatten().any(|party| party.delivery.ends_hunt(status))
 }
 
 /// The first target after `current` that leads to another person.
