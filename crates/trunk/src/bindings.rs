@@ -111,6 +111,11 @@ pub trait Bindings: Debug + Send + Sync {
         Claims::default()
     }
 
+    /// The source addresses of a trunk's registrations that have this host as their next hop.
+    fn sources_behind(&self, _trunk: &Name, _next_hop: &Host) -> Vec<std::net::IpAddr> {
+        Vec::new()
+    }
+
     /// The addresses of the host names that the provider has given trunks as targets.
     fn resolved_targets(&self) -> Claims {
         Claims::default()

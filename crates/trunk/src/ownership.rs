@@ -4,7 +4,7 @@
 //! The most specific claim owns an address: one to its port, then one to its host, then the longest network. Claims are the
 //! sources and targets that the provider has set, and the sources of registrations. A tenant's own targets are no claims.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use ipnet::IpNet;
 use thiserror::Error;
@@ -15,6 +15,7 @@ use crate::name::Name;
 use crate::party::Party;
 use crate::resource::Gateway;
 use crate::resources::Resources;
+use crate::target::Host;
 
 /// The owners of addresses, as seen for one trunk or gateway of a tenant.
 #[derive(Clone, Copy, Debug)]
@@ -114,6 +115,14 @@ impl<'a> Ownership<'a> {
         }
     }
 
+    /// Whether a registration leads to the private address `at` of its Path's or Contact's `host`, and has itself come from
+    /// a private address. An edge proxy may send from one interface and name another (RFC 3327 §5.2).
+    pub fn is_private_next_hop(self, host: &Host, at: SocketAddr) -> bool {
+        let Some(trunk) = self.trunk else { return false };
+        let sources = self.bindings.sources_behind(trunk, host);
+        sources.into_iter().any(|source| may_name_private(source.to_canonical(), canonical(at).ip()))
+    }
+
     /// Whether the tenant has a better claim to an address than any other customer.
     pub fn is_exclusive(self, at: SocketAddr) -> bool {
         let ranks = self.ranks(at);
@@ -190,6 +199,24 @@ impl<'a> Ownership<'a> {
             is_foreign(gateway)
                 && (Some(length) > own || sources.is_target(gateway, at.ip(), Some(at.port())))
         })
+    }
+}
+
+/// Whether a REGISTER from `source` may name a private address. One from the Internet must not lead into the provider's
+/// network, and only a local one to the node's own machine or link.
+fn may_name_private(source: IpAddr, named: IpAddr) -> bool {
+    let is_link_local = |address: IpAddr| match address {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local(),
+    };
+    if named.is_multicast() || named == Ipv4Addr::BROADCAST {
+        false
+    } else if named.is_loopback() {
+        source.is_loopback()
+    } else if is_link_local(named) {
+        is_link_local(source)
+    } else {
+        !crate::is_public(source)
     }
 }
 

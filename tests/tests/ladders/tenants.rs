@@ -143,6 +143,25 @@ fn redirects_paths_contacts_and_probes_reach_no_other_customer() {
     assert_eq!(ladder.node(1).cluster().read(|state| state.targets_down()), 0);
 }
 
+/// RFC 3327 §5.2: the edge proxy sends from one private address and names another.
+#[test]
+fn a_registered_path_at_a_private_address_of_no_other_party_is_called() {
+    for host in ["203.0.113.77", "edge.example.com:5060"] {
+        let ladder = cluster();
+        let [shop, _, carrier] = peers(&ladder);
+        let edge = ladder.udp("203.0.113.77");
+        ladder.outside().host("edge.example.com", "203.0.113.77");
+        ladder.set("trunk shop", "delivery.targets = ['account:1']");
+        let path = format!("Path: <sip:{host};lr>");
+        shop.account("shop-1", "canary").register(600).with(&path).send().receives(200);
+        edge.answers(carrier.calls(SHOP));
+
+        // The registration is no claim for the tenant's other targets.
+        tenant_delivers_to(&ladder, "sip:204@203.0.113.77:5060");
+        carrier.calls(SHOP).receives(480);
+    }
+}
+
 #[test]
 fn a_foreign_caller_id_stays_at_the_tenants_own_pbx() {
     let ladder = cluster();

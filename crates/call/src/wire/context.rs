@@ -7,7 +7,7 @@ use std::sync::Arc;
 use record::{Epoch, HomeId};
 use siphasher::sip128::{Hasher128, SipHasher24};
 use trunk::settings::Settings;
-use trunk::{Barred, Bindings, Hop, Ours, Ownership, Party, Resources, Transport, Trunk};
+use trunk::{Barred, Bindings, Hop, Host, Ours, Ownership, Party, Resources, Transport, Trunk};
 
 use crate::wire::interface::Interface;
 
@@ -78,6 +78,17 @@ impl Context {
             return Err(Barred::Cluster);
         }
         self.ownership(party).check(at)
+    }
+
+    /// As [`check_owner`](Self::check_owner), for an address of a `host` that may be the next hop of a registration.
+    ///
+    /// # Errors
+    /// Nothing may be sent there for that tenant.
+    pub fn check_next_hop(&self, party: &Party, host: &Host, at: SocketAddr) -> Result<(), Barred> {
+        match self.check_owner(party, at) {
+            Err(Barred::Private) if self.ownership(party).is_private_next_hop(host, at) => Ok(()),
+            checked => checked,
+        }
     }
 
     /// The reason why this home cannot serve a party: it has no address in the region that the party's customers allow

@@ -135,6 +135,18 @@ impl Bindings for Located {
         self.cluster.read(|state| state.registered_sources().clone())
     }
 
+    fn sources_behind(&self, trunk: &Name, next_hop: &Host) -> Vec<IpAddr> {
+        self.cluster.read(|state| {
+            let accounts = state.resources().trunks.get(trunk).map_or(0, |trunk| trunk.accounts.len());
+            (1..=u8::MAX)
+                .take(accounts)
+                .flat_map(|account| state.bindings_of(trunk, account))
+                .filter(|binding| binding.place.host == *next_hop)
+                .map(|binding| binding.place.flow.remote.ip())
+                .collect()
+        })
+    }
+
     fn resolved_targets(&self) -> Claims {
         self.target_names.claims()
     }

@@ -60,7 +60,7 @@ fn screen(
     }
     let mut checked = Ok(());
     flows.retain(|flow| {
-        checked = context.check_owner(party, flow.remote);
+        checked = context.check_next_hop(party, &target.host, flow.remote);
         checked.is_ok()
     });
     if flows.is_empty() { checked } else { Ok(()) }

@@ -1,8 +1,13 @@
 //! The owner of an address that a tenant names.
 
+use std::net::{IpAddr, SocketAddr};
+
 use crate::fixture::{Set, gateway, name, spec, tenant, trunk};
 use crate::settings::{AuthMethod, parse_network};
-use crate::{Barred, Kind, NoBindings, Ownership, Party, Resource, Resources, Trunk};
+use crate::{
+    Barred, Bindings, Host, Kind, Name, NoBindings, Ownership, Party, Registered, Resource, Resources,
+    SipTarget, Trunk,
+};
 
 /// Each customer has one digest trunk of its own name, with a network and a target.
 fn customers(all: &[(&str, &str, &str)]) -> Resources {
@@ -88,4 +93,44 @@ fn a_target_of_another_customer_does_not_take_a_pbx_from_its_owner() {
     let shop = Ownership::of(&all, &NoBindings, &shop);
     assert!(!shop.is_exclusive(at));
     assert!(shop.is_foreign_user("+31202220001", at) && shop.is_foreign_user("0031202220001", at));
+}
+
+/// Every next hop has one registration from this address.
+#[derive(Debug)]
+struct RegisteredFrom(IpAddr);
+
+impl Bindings for RegisteredFrom {
+    fn of(&self, _: &Name, _: u8) -> Option<Registered> {
+        None
+    }
+
+    fn is_down(&self, _: &SipTarget) -> bool {
+        false
+    }
+
+    fn sources_behind(&self, _: &Name, _: &Host) -> Vec<IpAddr> {
+        vec![self.0]
+    }
+}
+
+#[test]
+fn only_a_registration_from_a_private_address_leads_to_another() {
+    let (all, a) = (customers(&[("a", "0.0.0.0/0", "account:1")]), party("a"));
+    for (source, named, expected) in [
+        ("10.1.0.1", "10.2.0.1", true),
+        ("192.168.0.1", "fd00::1", true),
+        ("127.0.0.2", "127.0.0.3", true),
+        ("2400::1", "10.2.0.1", false),
+        ("::ffff:11.0.0.1", "10.2.0.1", false),
+        ("10.1.0.1", "127.0.0.1", false),
+        ("10.1.0.1", "::ffff:127.0.0.1", false),
+        ("10.1.0.1", "169.254.0.7", false),
+        ("10.1.0.1", "fe80::1", false),
+        ("10.1.0.1", "224.0.1.75", false),
+    ] {
+        let bindings = RegisteredFrom(source.parse().unwrap());
+        let at = SocketAddr::new(named.parse().unwrap(), 5060);
+        let is_allowed = Ownership::of(&all, &bindings, &a).is_private_next_hop(&Host::Ip(at.ip()), at);
+        assert_eq!(is_allowed, expected, "{source} names {named}");
+    }
 }

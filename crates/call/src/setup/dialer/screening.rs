@@ -44,7 +44,7 @@ fn check_owner(context: &Context, trunk: &Trunk, target: &Target, hop: Hop) -> R
         if user != target.user() && ownership.is_foreign_user(user, hop.address) {
             return Err(Barred::Customer);
         }
-        return context.check_owner(&target.party, hop.address);
+        return context.check_next_hop(&target.party, &target.host, hop.address);
     }
     if target.restricted.is_none() && !is_trusted_redirect(target) {
         return Ok(());
