@@ -262,7 +262,9 @@ fn rate_summary(report: &Value) -> String {
     let scheduled =
         scheduled.map(|at| format!("\n{} take effect later, the first at {at}", summary["scheduled"]));
     let kept = match summary["kept"].as_u64() {
-        Some(kept @ 1..) => format!("\n{kept} kept: hand-made blocks, and rates of the other direction"),
+        Some(kept @ 1..) => {
+            format!("\n{kept} kept: hand-made blocks, rates of the other direction, and rates without a plus")
+        }
         _ => String::new(),
     };
     let change = text(&report["change"]);

@@ -61,7 +61,7 @@ impl<'a> Blocks<'a> {
     }
 
     /// The block that refuses a rate's calls from an origin when the rate would begin.
-    fn over(&self, rate: &Rate, origin: &str) -> Option<&'a Rate> {
+    pub(crate) fn over(&self, rate: &Rate, origin: &str) -> Option<&'a Rate> {
         self.at(rate, origin, rate.effective_from.map_or(self.now, |from| from.max(self.now)))
     }
 
@@ -82,6 +82,6 @@ impl<'a> Blocks<'a> {
     }
 }
 
-fn is_hand_made(rate: &Rate) -> bool {
+pub(crate) fn is_hand_made(rate: &Rate) -> bool {
     rate.blocked && !rate.imported
 }

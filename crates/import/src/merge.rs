@@ -1,14 +1,14 @@
 //! A deck and a tariff become the new tariff. An old rate stays in force until the deck's rate for its calls begins.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use machine::WallTime;
 use serde::Serialize;
-use trunk::{Name, Rate, Rates, Tariff};
+use trunk::{Name, Rate, Rates, SmolStr, Tariff};
 use utoipa::ToSchema;
 
-use crate::blocks::Blocks;
+use crate::blocks::{Blocks, is_hand_made};
 use crate::deck::{Deck, Entry, EntryKind, origins};
 use crate::options::RateOptions;
 use crate::{Result, export, money};
@@ -42,7 +42,7 @@ pub struct RateChanges {
     pub examples: Vec<RateChange>,
     /// Likely surprises
     pub warnings: Vec<String>,
-    /// Old rates that stay: hand-made blocks, and the rates of a direction that a replacing deck does not have
+    /// Old rates that stay: hand-made blocks, and the rates of a direction or in dialled form if a replacing deck has none
     pub kept: usize,
     /// The deck's prices that a hand-made block keeps out or delays
     pub withheld: usize,
@@ -81,7 +81,8 @@ pub fn merge(
         .map_err(|why| format!("--tariff {}: {why}", crate::cell::shown(&options.tariff)))?;
     let mut tariff = old.cloned().unwrap_or_else(|| Tariff { name, ..Tariff::default() });
     let before = std::mem::take(&mut tariff.rates);
-    let merger = Merger::new(deck, Blocks::of(old.filter(|_| !options.unblock), now), options.amend, now);
+    let keeps_blocks = !options.unblock && !deck.is_export;
+    let merger = Merger::new(deck, Blocks::of(old.filter(|_| keeps_blocks), now), options.amend, now);
     let mut changes = RateChanges::default();
     let mut rates = Vec::with_capacity(deck.entries.len());
     before.counted().for_each(|rate| merger.keep(rate, &mut rates, &mut changes));
@@ -91,8 +92,14 @@ pub fn merge(
         tariff.increments = increments;
     }
     let (mut uncovered, mut has_plain) = (0, false);
-    for rate in deck.entries.iter().filter_map(|entry| merger.rate(entry, &before)) {
-        for rate in merger.outside_blocks(rate, &mut changes) {
+    let mut kept_blocks: BTreeSet<SmolStr> =
+        before.iter().filter(|rate| merger.is_spared_block(rate)).map(|block| block.prefix.clone()).collect();
+    for mut rate in deck.entries.iter().filter_map(|entry| merger.rate(entry, &before)) {
+        // An export of release 0.3 does not say which of its blocks are hand-made.
+        if deck.is_export && !options.unblock && before.same(&rate).is_some_and(is_hand_made) {
+            rate.imported = false;
+        }
+        for rate in merger.outside_blocks(rate, &mut changes, &mut kept_blocks) {
             let replaced = predecessor(&before, &rate, now);
             changes.count(replaced, &rate, now);
             uncovered +=
@@ -101,12 +108,8 @@ pub fn merge(
             rates.push(rate);
         }
     }
-    if changes.withheld > 0 {
-        changes.warnings.push(format!(
-            "{} price(s) of the deck are withheld, because their calls are blocked by hand or by an import of release 0.3: \
-             remove those blocks, or lift all with --unblock",
-            changes.withheld
-        ));
+    if !kept_blocks.is_empty() {
+        changes.warnings.push(kept_blocks_warning(&kept_blocks, changes.withheld));
     }
     if uncovered > 0 {
         changes.warnings.push(format!(
@@ -130,13 +133,36 @@ pub fn merge(
     Ok((tariff, changes))
 }
 
+/// Names the blocks that stay although the deck would replace or remove them.
+fn kept_blocks_warning(prefixes: &BTreeSet<SmolStr>, withheld: usize) -> String {
+    let listed: Vec<&str> = prefixes.iter().take(EXAMPLES_MAX).map(SmolStr::as_str).collect();
+    let more = match prefixes.len() - listed.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    let prices = match withheld {
+        0 => String::new(),
+        count => format!(", so {count} price(s) of the deck are withheld"),
+    };
+    format!(
+        "calls to {}{more} stay blocked, by hand or by an import of release 0.3{prices}: remove those blocks, or lift \
+         all with --unblock",
+        listed.join(", ")
+    )
+}
+
+/// Whether a prefix is written as it is dialled, as that of a short number is. A carrier's deck has no such prefix.
+fn is_dialled_form(prefix: &str) -> bool {
+    !prefix.is_empty() && !prefix.starts_with('+')
+}
+
 /// `may_change`: the user has named the currency, and no old price stays.
 fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<String> {
     match (deck.currency.as_deref(), old.map(|it| it.currency.as_str()).filter(|it| !it.is_empty())) {
         (Some(named), Some(old)) if money::fits(named, old) => Ok(old.to_owned()),
         (Some(named), Some(old)) if !may_change => Err(format!(
             "the deck is in {named}, and the tariff in {old}: import it into another tariff, or replace all rates at once \
-             with --currency, those of both directions"
+             with --currency, also those of the other direction and those without a plus"
         )),
         (None, Some(old)) => Ok(old.to_owned()),
         (Some("$"), _) => Err("`$` may be any dollar: name the currency with --currency".to_owned()),
@@ -150,6 +176,8 @@ struct Merger<'a> {
     blocks: Blocks<'a>,
     /// The entries of each direction and prefix.
     listed: BTreeMap<(bool, &'a str), Vec<&'a Entry>>,
+    /// The directions in which the deck has a prefix in dialled form.
+    dialled_directions: BTreeSet<bool>,
     /// When the deck begins; `None`: at once.
     start: Option<WallTime>,
     amends: bool,
@@ -172,7 +200,12 @@ impl<'a> Merger<'a> {
             .iter()
             .for_each(|it| listed.entry((it.rate.incoming, &it.rate.prefix)).or_default().push(it));
         let start = deck.effective.or(deck.entries.iter().map(|it| it.rate.effective_from).min().flatten());
-        Merger { deck, blocks, listed, start, amends, now }
+        let dialled_directions = listed
+            .keys()
+            .filter(|(_, prefix)| is_dialled_form(prefix))
+            .map(|(incoming, _)| *incoming)
+            .collect();
+        Merger { deck, blocks, listed, dialled_directions, start, amends, now }
     }
 
     /// The deck's entries for the prefix of a rate and one origin.
@@ -188,7 +221,7 @@ impl<'a> Merger<'a> {
         if is_block && self.repeats(old) {
             return;
         }
-        if is_block || !(self.amends || self.has_direction(old.incoming) || self.is_forgotten(old)) {
+        if is_block || !(self.amends || self.replaces_kind_of(old) || self.is_forgotten(old)) {
             changes.kept += 1;
             changes.note("kept", changes.kept, Some(old), Some(old), None);
             rates.push(old.clone());
@@ -225,6 +258,29 @@ impl<'a> Merger<'a> {
         }
     }
 
+    /// Whether a replacing deck stands for all rates of this one's direction and form of prefix.
+    fn replaces_kind_of(&self, old: &Rate) -> bool {
+        if self.deck.is_export {
+            true
+        } else if is_dialled_form(&old.prefix) {
+            self.dialled_directions.contains(&old.incoming)
+        } else {
+            self.has_direction(old.incoming)
+        }
+    }
+
+    /// Whether an old rate is a hand-made block that the deck would remove with `--unblock`.
+    fn is_spared_block(&self, old: &Rate) -> bool {
+        if !self.blocks.contains(old) {
+            return false;
+        }
+        let is_removed = |origin: &str| match self.fate(old, origin) {
+            Some(fate) => matches!(fate, Fate::Removed(_)),
+            None => self.replaces_kind_of(old) && self.unlisted(old) != Fate::Stays,
+        };
+        origins(old).any(is_removed)
+    }
+
     fn has_direction(&self, incoming: bool) -> bool {
         self.listed.range((incoming, "")..).next().is_some_and(|(key, _)| key.0 == incoming)
     }
@@ -236,8 +292,13 @@ impl<'a> Merger<'a> {
             && entries.any(|it| self.blocks.repeated_by(&it.rate) == Some(block))
     }
 
-    /// What hand-made blocks leave of a deck's rate.
-    fn outside_blocks(&self, rate: Rate, changes: &mut RateChanges) -> Vec<Rate> {
+    /// What hand-made blocks leave of a deck's rate. The prefixes of blocks that withhold its price are added to `kept_blocks`.
+    fn outside_blocks(
+        &self,
+        rate: Rate,
+        changes: &mut RateChanges,
+        kept_blocks: &mut BTreeSet<SmolStr>,
+    ) -> Vec<Rate> {
         if let Some(block) = self.blocks.repeated_by(&rate) {
             return if self.repeats(block) { vec![block.clone()] } else { Vec::new() };
         }
@@ -247,6 +308,8 @@ impl<'a> Merger<'a> {
         };
         let Some(remainder) = self.blocks.remainder(&rate, is_superseded) else { return vec![rate] };
         if !rate.blocked {
+            let blocks = origins(&rate).filter_map(|origin| self.blocks.over(&rate, origin));
+            kept_blocks.extend(blocks.map(|block| block.prefix.clone()));
             changes.withheld += 1;
             changes.note("withheld", changes.withheld, None, Some(&rate), None);
         }

@@ -33,6 +33,8 @@ pub struct Deck {
     pub(crate) effective: Option<WallTime>,
     /// The prefixes of bad rows.
     pub(crate) skipped: BTreeSet<SmolStr>,
+    /// Whether it has the columns of an export, and so can state every kind of rate.
+    pub(crate) is_export: bool,
 }
 
 /// What a row says about one prefix.

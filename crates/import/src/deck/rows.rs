@@ -106,7 +106,7 @@ impl<'a> RowReader<'a> {
             size: 0,
             reserve,
             room: Ok(()),
-            deck: Deck { effective, ..Deck::default() },
+            deck: Deck { effective, is_export: is_export(table), ..Deck::default() },
             columns,
         };
         for (at, _) in reader.columns.prices {
@@ -365,6 +365,13 @@ impl Columns {
             width: table.csv_width(),
         }
     }
+}
+
+/// Whether a table has the columns that only an export has, and those for blocks and directions. Release 0.3 exports them too.
+fn is_export(table: &Table) -> bool {
+    ["exact_prefix", "tariff_increments", "blocked", "direction"]
+        .iter()
+        .all(|role| table.column(role).is_some())
 }
 
 const SIZE_MAX: usize = 2_000_000;

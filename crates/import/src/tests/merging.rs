@@ -140,6 +140,55 @@ fn a_deck_leaves_the_rates_of_the_other_direction() {
 }
 
 #[test]
+fn a_deck_leaves_the_rates_of_short_numbers_unless_it_has_some() {
+    let old = by_hand("31;1\n32;1\n", Rate { prefix: "118".into(), ..Rate::default() });
+    let (new, changes) = after(&old, "31;2\n", false, NOW);
+    assert_eq!((listed(&new).as_str(), changes.kept, changes.removed), ("118 0; +31 2", 1, 1));
+    let file = b"prefix,per_minute,exact_prefix\n+31,2,\n1888,3,true\n";
+    assert_eq!(listed(&import(Some(&new), file, &options(), NOW).unwrap().0), "+31 2; 1888 3");
+}
+
+/// A tariff with each kind of rate that a carrier's deck leaves, and its export.
+fn exported_hand_made_rates() -> (Tariff, String) {
+    let mut old = tariff("31;1\n");
+    old.rates.extend([
+        block("+53"),
+        Rate { prefix: "+1800".into(), incoming: true, ..Rate::default() },
+        Rate { prefix: "118".into(), ..Rate::default() },
+    ]);
+    let file = crate::tariff_to_csv(&old).collect();
+    (old, file)
+}
+
+/// An export without the column `imported_block`.
+fn as_of_release_0_3(export: &str) -> String {
+    export.lines().map(|line| line.rsplit_once(',').unwrap().0).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn the_rows_that_are_deleted_from_an_export_are_removed() {
+    let (old, export) = exported_hand_made_rates();
+    for export in [as_of_release_0_3(&export), export] {
+        let file = export.lines().take(2).collect::<Vec<_>>().join("\n");
+        let (new, changes) = import(Some(&old), file.as_bytes(), &options(), NOW).unwrap();
+        assert_eq!((listed(&new).as_str(), changes.kept, changes.removed), ("+31 1", 0, 3));
+        let amend = RateOptions { amend: true, ..options() };
+        assert_eq!(import(Some(&old), file.as_bytes(), &amend, NOW).unwrap().0.rates.len(), 4);
+    }
+}
+
+#[test]
+fn a_block_in_an_export_stays_hand_made_until_its_row_is_changed() {
+    let (old, export) = exported_hand_made_rates();
+    for export in [as_of_release_0_3(&export), export] {
+        assert_eq!(import(Some(&old), export.as_bytes(), &options(), NOW).unwrap().0.rates, old.rates);
+        let opened = export.replace("+53,,0,0,,,,,,true", "+53,,2,0,,,,,,");
+        let (new, changes) = import(Some(&old), opened.as_bytes(), &options(), NOW).unwrap();
+        assert_eq!((price(&new, "+5371234567", NOW), changes.withheld), (some("2"), 0), "{opened}");
+    }
+}
+
+#[test]
 fn no_deck_opens_a_hand_made_block() {
     let mut tariff = by_hand("31;1\n", block("+53"));
     for (row, withheld) in [
@@ -155,7 +204,11 @@ fn no_deck_opens_a_hand_made_block() {
         for amend in [false, true] {
             let (new, changes) = after(&tariff, &format!("{row}\n31;2\n"), amend, NOW);
             assert_eq!((listed(&new).as_str(), changes.withheld), ("+53 blocked; +31 2", withheld), "{row}");
-            assert_eq!(changes.warnings.iter().filter(|it| it.contains("--unblock")).count(), withheld);
+            // The block is named unless the deck has it too, or is an amendment that leaves it alone.
+            let is_named = withheld == 1 || row.ends_with("deleted") || !(amend || row == "53;;;;blocked");
+            let warnings: Vec<_> = changes.warnings.iter().filter(|it| it.contains("--unblock")).collect();
+            assert_eq!(warnings.len(), usize::from(is_named), "{row}, amend: {amend}");
+            assert!(warnings.iter().all(|it| it.starts_with("calls to +53 stay blocked")), "{warnings:?}");
             tariff = new;
         }
     }
