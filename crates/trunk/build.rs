@@ -1,5 +1,5 @@
-//! Generates the tables of `src/country.rs` and `src/dial_plan/national.rs` from the metadata of the `phonenumber` crate,
-//! which is that of Google's libphonenumber. A call then needs neither a regular expression nor a lock.
+//! Generates the tables of `src/country.rs` and `src/dial_plan` from the metadata of the `phonenumber` crate, which is
+//! that of Google's libphonenumber. A call then compiles no regular expression and takes no lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -46,12 +46,83 @@ fn main() -> Result<(), Box<dyn Error>> {
     let rows = |rows: Vec<String>| format!("&[{}]", rows.join(",\n"));
     let folder = PathBuf::from(std::env::var("OUT_DIR")?);
     let countries = countries.iter().map(|(prefix, all)| format!("({prefix:?}, &{:?})", Vec::from_iter(all)));
+    let lengths_by_code: Vec<String> = lengths.keys().cloned().collect();
     let lengths = lengths.iter().map(|(code, bits)| format!("({code:?}, {bits:?})"));
     write(&folder.join("countries.rs"), &rows(countries.collect()))?;
     write(&folder.join("lengths.rs"), &rows(lengths.collect()))?;
     write(&folder.join("plans.rs"), &rows(plans.into_values().collect()))?;
+    let numberings = lengths_by_code.iter().map(|code| numbering(code)).collect::<Result<_, _>>()?;
+    write(&folder.join("numberings.rs"), &rows(numberings))?;
     println!("cargo::rerun-if-changed=build.rs");
     Ok(())
+}
+
+/// The source text of a calling code's `Numbering`.
+fn numbering(code: &str) -> Result<String, Box<dyn Error>> {
+    let plans = DATABASE.by_code(&code.parse::<u16>()?).unwrap_or_default();
+    let mut numbers = BTreeSet::new();
+    for plan in &plans {
+        for kind in KINDS.iter().filter_map(|kind| plan.descriptors().get(*kind)) {
+            numbers.insert(digit_pattern(kind.national_number().as_str(), None)?);
+        }
+    }
+    let main =
+        plans.iter().max_by_key(|plan| plan.is_main_country_for_code()).ok_or("a code without a plan")?;
+    let mut formats = Vec::new();
+    for format in main.formats() {
+        let leading = format.leading_digits().last().map_or("", |pattern| pattern.as_str());
+        // A rule such as `($FG)` adds no digit to the number.
+        let has_prefix = format.national_prefix().is_some_and(|rule| {
+            rule.replace("$1", "").contains(|c: char| c.is_ascii_digit()) || rule.contains("$NP")
+        });
+        formats.push(format!(
+            "Format {{ leading: {}, whole: {}, needs_prefix: {} }}",
+            digit_pattern(leading, None)?,
+            digit_pattern(format.pattern().as_str(), None)?,
+            has_prefix && !format.is_national_prefix_optional()
+        ));
+    }
+    let numbers = Vec::from_iter(numbers).join(",");
+    Ok(format!(
+        "Numbering {{ code: {code:?}, numbers: Any(&[{numbers}]), formats: &[{}] }}",
+        formats.join(",")
+    ))
+}
+
+/// The source text of a `DigitPattern`. It captures only the group with this number.
+fn digit_pattern(pattern: &str, group: Option<u32>) -> Result<String, Box<dyn Error>> {
+    Ok(pattern_source(&parse(pattern)?, group))
+}
+
+fn pattern_source(pattern: &Hir, group: Option<u32>) -> String {
+    let list =
+        |parts: &[Hir]| parts.iter().map(|part| pattern_source(part, group)).collect::<Vec<_>>().join(",");
+    let class = |digits: Vec<u32>| {
+        let digits = digits.into_iter().filter_map(|code| char::from_u32(code)?.to_digit(10));
+        format!("Digit({})", digits.fold(0, |bits, digit| bits | 1 << digit))
+    };
+    match pattern.kind() {
+        HirKind::Literal(digits) => format!("Literal({:?})", String::from_utf8_lossy(&digits.0)),
+        HirKind::Class(Class::Bytes(ranges)) => {
+            class(ranges.iter().flat_map(|range| range.start().into()..=range.end().into()).collect())
+        }
+        HirKind::Class(Class::Unicode(ranges)) => {
+            class(ranges.iter().flat_map(|range| range.start().into()..=range.end().into()).collect())
+        }
+        HirKind::Repetition(repeated) => {
+            let (min, max) = (repeated.min, repeated.max.unwrap_or(DIGITS_MAX));
+            format!("Repeat(&{}, {min}, {max})", pattern_source(&repeated.sub, group))
+        }
+        HirKind::Capture(capture) if Some(capture.index) == group => {
+            format!("Capture(&{})", pattern_source(&capture.sub, group))
+        }
+        HirKind::Capture(capture) => pattern_source(&capture.sub, group),
+        HirKind::Concat(parts) => format!("Sequence(&[{}])", list(parts)),
+        HirKind::Alternation(choices) => format!("Any(&[{}])", list(choices)),
+        HirKind::Empty => "Literal(\"\")".to_owned(),
+        // The metadata has no assertion but `$`.
+        HirKind::Look(_) => "End".to_owned(),
+    }
 }
 
 /// The source text of a country's `NationalPlan`.
@@ -61,31 +132,46 @@ fn national_plan(plan: &Metadata) -> Result<String, Box<dyn Error>> {
     let is_main = plan.is_main_country_for_code();
     let international = international_prefixes(plan)?;
     let national = plan.national_prefix();
-    let is_optional = national.is_none()
-        || code == 1
-        || plan.formats().iter().any(|format| format.is_national_prefix_optional());
-    let row = SHORT_NUMBERS.lines().find(|line| line.starts_with(country)).unwrap_or_default();
-    let [emergency, toll_free, other] =
-        [1, 2, 3].map(|column| row.split('\t').nth(column).unwrap_or_default());
+    // A rule such as `9$1` puts digits before the part of the prefix that belongs to the number.
+    let (inserted, group) = match plan.national_prefix_transform_rule() {
+        Some(rule) => {
+            let (inserted, group) = rule.split_once('$').ok_or("a transform rule without a group")?;
+            (inserted, Some(group.parse()?))
+        }
+        None => ("", None),
+    };
+    let prefixes = plan.national_prefix_for_parsing().map(|pattern| pattern.as_str()).or(national);
+    let prefixes = prefixes.map_or(Ok("Any(&[])".to_owned()), |pattern| digit_pattern(pattern, group))?;
+    let [listed, toll_free, other] = columns(SHORT_NUMBERS, country);
+    let [general, police, fire, ambulance, further] = columns(EMERGENCY_SERVICES, country);
+    let emergency: BTreeSet<&str> = [listed, general, police, fire, ambulance, further]
+        .into_iter()
+        .flat_map(str::split_whitespace)
+        .collect();
+    let emergency = Vec::from_iter(emergency).join(" ");
     Ok(format!(
         "NationalPlan {{ country: {country:?}, code: \"{code}\", is_main: {is_main}, \
-         international_prefixes: &{international:?}, national_prefix: {national:?}, \
-         is_prefix_optional: {is_optional}, emergency: {emergency:?}, toll_free: {toll_free:?}, \
-         other_short: {other:?} }}"
+         international_prefixes: &{international:?}, national_prefix: {national:?}, prefixes: {prefixes}, \
+         inserted: {inserted:?}, emergency: {emergency:?}, services: {:?}, toll_free: {toll_free:?}, \
+         other_short: {other:?} }}",
+        [general, police, fire, ambulance]
     ))
 }
 
-/// The prefixes by which a country dials abroad, longest first. Those that do not begin with 0 select a carrier, and
-/// could be taken for the start of a number, so one counts only if it is the country's only prefix.
+/// The columns that follow a country in a table.
+fn columns<const N: usize>(table: &'static str, country: &str) -> [&'static str; N] {
+    let row = table.lines().find(|line| line.starts_with(country)).unwrap_or_default();
+    std::array::from_fn(|column| row.split('\t').nth(column + 1).unwrap_or_default())
+}
+
+/// The prefixes by which a country dials abroad, longest first. Some of them select a carrier.
 fn international_prefixes(plan: &Metadata) -> Result<Vec<String>, Box<dyn Error>> {
     let Some(pattern) = plan.international_prefix() else { return Ok(Vec::new()) };
     let sequence = Extractor::new().limit_total(10_000).extract(&parse(pattern.as_str())?);
     let literals = sequence.literals().ok_or("too many international prefixes")?;
     let mut prefixes = Vec::new();
     for literal in literals {
-        if literals.len() == 1 || literal.as_bytes().starts_with(b"0") {
-            prefixes.push(String::from_utf8(literal.as_bytes().to_vec())?);
-        }
+        prefixes.push(String::from_utf8(literal.as_bytes().to_vec())?);
     }
     prefixes.sort_by_key(|prefix| std::cmp::Reverse(prefix.len()));
     Ok(prefixes)
@@ -176,6 +262,7 @@ fn appended(before: &Shapes, digits: &[u8]) -> Shapes {
 /// Calling codes that several countries divide by area codes. Countries that share any other code are not distinguished.
 const ZONES: [&str; 2] = ["1", "7"];
 const SHORT_NUMBERS: &str = include_str!("data/short-numbers.tsv");
+const EMERGENCY_SERVICES: &str = include_str!("data/emergency-services.tsv");
 const AREA_DIGITS: usize = 3;
 const DIGITS_MAX: u32 = 17;
 const KINDS: [Type; 10] = [

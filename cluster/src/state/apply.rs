@@ -31,6 +31,7 @@ impl State {
             self.time = stamped.time;
         }
         self.balances.spending_mut().set_time(self.time);
+        self.balances.set_matching(self.version().matching());
         self.invites.forget(self.time);
         self.proofs.forget(self.time);
         if self.bindings.forget(self.time) {
@@ -137,8 +138,9 @@ impl State {
             // That of a shard is shared with the log, and not copied for nothing.
             if !self.resources.tariffs.is_empty() || !self.pins.is_empty() {
                 let id = cdr.id;
-                Arc::make_mut(&mut cdr)
-                    .rate_by(|scope, number| self.pins.tariff(id, scope, number, &self.resources));
+                Arc::make_mut(&mut cdr).rate_by(self.version().matching(), |scope, number| {
+                    self.pins.tariff(id, scope, number, &self.resources)
+                });
                 self.pins.remove(id);
             }
             self.balances.settle(&mut cdr, &self.resources);
@@ -306,7 +308,7 @@ impl State {
             }
             if self.version().pins_rates() {
                 let mut pins = std::mem::take(&mut self.pins);
-                pins.follow(self.live().iter(), before, &self.resources);
+                pins.follow(self.live().iter(), before, &self.resources, self.version().matching());
                 self.pins = pins;
             }
             self.enrolments.follow(&self.resources);

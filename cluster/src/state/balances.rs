@@ -11,7 +11,7 @@ use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
 use record::{CallId, Cdr, Limited, LimitedBy};
 use serde::{Deserialize, Serialize};
-use trunk::{Charged, Covered, Money, Name, Rated, Resources, Scope, Sum, Tariff, Tenant};
+use trunk::{Charged, Covered, Matching, Money, Name, Rated, Resources, Scope, Sum, Tariff, Tenant};
 
 use super::calls::Calls;
 use super::digest::Mixer;
@@ -120,6 +120,9 @@ pub(super) struct Balances {
     /// A snapshot has it in sections of its own.
     #[serde(skip)]
     spending: Spending,
+    /// It follows from the cluster's version.
+    #[serde(skip)]
+    matching: Matching,
 }
 
 impl Balances {
@@ -129,6 +132,10 @@ impl Balances {
 
     pub(super) const fn spending_mut(&mut self) -> &mut Spending {
         &mut self.spending
+    }
+
+    pub(super) const fn set_matching(&mut self, matching: Matching) {
+        self.matching = matching;
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -188,7 +195,7 @@ impl Balances {
             Err(Limited { kind, scope: scope.clone(), limit: 0, egress: false, retry_after_s: 0 })
         };
         let currency = &payer.tariff.currency;
-        let rate = match payer.tariff.rate(rated) {
+        let rate = match payer.tariff.rate(Rated { matching: self.matching, ..rated }) {
             Charged::Nobody => return Ok(()),
             Charged::By(rate) if self.all.get(&payer.tenant.name).is_none_or(|it| it.takes(currency)) => rate,
             _ => return refused(LimitedBy::Unpriced, trunk),
@@ -263,7 +270,7 @@ impl Balances {
         resources: &Resources,
     ) -> Option<Money> {
         let Some(Payer { tenant, tariff }) = Payer::of(trunk, resources) else { return Some(Money(0)) };
-        match tariff.rate(rated) {
+        match tariff.rate(Rated { matching: self.matching, ..rated }) {
             Charged::Nobody => Some(Money(0)),
             Charged::By(rate) if self.all.get(&tenant.name).is_none_or(|it| it.takes(&tariff.currency)) => {
                 Some(rate.covers(AHEAD_S, Money(u64::MAX))?.cost)
@@ -312,7 +319,7 @@ impl Balances {
     ) -> Option<(Covered, &'a Tariff)> {
         let lasted_s = now.since(reserve.answered?).as_secs() + 1;
         let (Payer { tenant, tariff }, rated) = terms.of(call, reserve)?;
-        let rate = match tariff.rate(rated) {
+        let rate = match tariff.rate(Rated { matching: self.matching, ..rated }) {
             Charged::By(rate) => rate,
             Charged::Blocked(_) => return Some((reserve.covered, tariff)),
             Charged::Nobody | Charged::Unknown => return None,

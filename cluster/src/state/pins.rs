@@ -4,7 +4,7 @@
 use imbl::OrdMap;
 use record::CallId;
 use serde::{Deserialize, Serialize};
-use trunk::{Party, Resources, Scope, Tariff};
+use trunk::{Matching, Party, Resources, Scope, Tariff};
 
 use super::LiveCall;
 
@@ -28,6 +28,7 @@ impl Pins {
         calls: impl Iterator<Item = LiveCall<'a>>,
         before: &Resources,
         after: &Resources,
+        matching: Matching,
     ) {
         let is_same = before.tariffs.ptr_eq(&after.tariffs)
             && before.trunks.ptr_eq(&after.trunks)
@@ -43,8 +44,8 @@ impl Pins {
                 {
                     continue;
                 }
-                let tariff = old.map(|it| it.excerpt(number, canonical));
-                if tariff != new.map(|it| it.excerpt(number, canonical)) {
+                let tariff = old.map(|it| it.excerpt(number, canonical, matching));
+                if tariff != new.map(|it| it.excerpt(number, canonical, matching)) {
                     self.0.entry(id).or_default().push(Pin { scope, number: number.to_owned(), tariff });
                 }
             }

@@ -1,7 +1,7 @@
 //! The semantics of commands at each `apply_version`. A cluster goes straight to the version that all its nodes
 //! support, so released data is at 0 or at the version of a release.
 
-use trunk::{ApplyError, Kind, Resource};
+use trunk::{ApplyError, Kind, Matching, Resource};
 
 /// The newest version that this program knows. A change of what a command does, or of what is stored, is gated by it; it is
 /// raised first if a release has it already.
@@ -112,6 +112,11 @@ gates! {
 }
 
 impl Version {
+    /// How the rate of a call is chosen.
+    pub const fn matching(self) -> Matching {
+        if self.0 >= FIFTH { Matching::ByForm } else { Matching::Specific }
+    }
+
     /// Whether there can be resources of this kind.
     pub fn knows(self, kind: Kind) -> bool {
         match kind {

@@ -53,6 +53,35 @@ fn a_record_has_its_price_from_the_version_on_that_rates_and_a_snapshot_keeps_it
     assert_eq!((copy.digest(), copy.full_digest()), (bench.state.digest(), bench.state.full_digest()));
 }
 
+#[test]
+fn a_rate_in_dialled_form_comes_first_from_version_16_on() {
+    let mut bench = Bench::new();
+    bench.apply(vec![Command::RaiseVersion(15)]);
+    let tariff = tariff_in_euros("nl", [60, 60], &[("06", "0.1", "0"), ("+3161", "0.2", "0")]);
+    bench.put(vec![tariff, trunk("t", |t| t.tariff = Some(name("nl"))), gateway("g", None)]);
+    let call_mobile = |bench: &mut Bench, n| {
+        let mut admit = admit(n, "t", &["g"]);
+        admit.facts.to = "0612345678".to_owned();
+        admit.facts.rating = Some(Box::new(trunk::Rating::Canonical("+31612345678".to_owned())));
+        bench.admit(admit);
+        bench.call(n, confirm(1_800_000_001_000));
+        bench.call(n, end(200, 1_800_000_061_000));
+        amount(&bench.state, n)
+    };
+    let restore = |bench: &mut Bench| {
+        let bytes: Vec<u8> = bench.state.clone().into_snapshot(Vec::new()).flatten().collect();
+        bench.state = State::from_snapshot(&bytes).unwrap().1;
+    };
+
+    assert_eq!(call_mobile(&mut bench, 1).as_deref(), Some("0.2"));
+    restore(&mut bench);
+    assert_eq!(call_mobile(&mut bench, 2).as_deref(), Some("0.2"));
+    bench.apply(vec![Command::RaiseVersion(16)]);
+    assert_eq!(call_mobile(&mut bench, 3).as_deref(), Some("0.1"));
+    restore(&mut bench);
+    assert_eq!(call_mobile(&mut bench, 4).as_deref(), Some("0.1"));
+}
+
 /// The records of twenty calls, each with its amount as it is worked out by hand.
 #[test]
 fn ps7_the_amounts_of_twenty_calls_are_those_of_a_table_made_by_hand() {

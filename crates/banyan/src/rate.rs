@@ -96,6 +96,7 @@ impl Tariffs {
             caller: text_of(record, "presented_caller_id").unwrap_or_default(),
             at: trunk::parse_time(text_of(record, "answered_at").or(text_of(record, "started_at"))?)?,
             lasted_ms: ms.filter(|_| text_of(record, "answered_at").is_some()),
+            matching: trunk::Matching::default(),
         };
         let Price { currency, amount, .. } = tariff.price(call)?;
         Some((currency, amount.filter(|amount| amount.0 > 0)?))

@@ -1,7 +1,6 @@
 //! Telephone numbers as people write them, and ranges of them.
 
-use phonenumber::country::Id;
-use phonenumber::metadata::DATABASE;
+use trunk::NationalPlan;
 
 use crate::cell::{self, is_digits, shown};
 use crate::{Result, prefix};
@@ -10,16 +9,17 @@ use crate::{Result, prefix};
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Phones {
     /// The country of numbers in national form.
-    country: Option<Id>,
+    country: Option<&'static NationalPlan>,
 }
 
 impl Phones {
     pub(crate) fn new(country: Option<&str>) -> Result<Phones> {
-        let id = |iso: &str| {
-            let id = iso.to_ascii_uppercase().parse();
-            id.map_err(|_| format!("--country {} is no country of ISO 3166, such as NL or GB", shown(iso)))
+        let plan = |iso: &str| {
+            NationalPlan::of(&iso.to_ascii_uppercase()).ok_or_else(|| {
+                format!("--country {} is no country of ISO 3166, such as NL or GB", shown(iso))
+            })
         };
-        Ok(Phones { country: country.map(id).transpose()? })
+        Ok(Phones { country: country.map(plan).transpose()? })
     }
 
     /// The numbers of a cell in E.164 form: one number, a range, or a list of both.
@@ -79,7 +79,7 @@ impl Phones {
             return Ok(vec![self.one(item)?]);
         };
         let whole = self.one(item);
-        let is_valid = |number: &str| phonenumber::parse(None, number).is_ok_and(|it| it.is_valid());
+        let is_valid = |number: &str| trunk::is_valid_number(number.trim_start_matches('+'));
         if count(last) > 4
             || whole.as_deref().is_ok_and(is_valid)
             || !self.one(first).as_deref().is_ok_and(is_valid)
@@ -122,36 +122,25 @@ impl Phones {
 
     /// A valid national number is taken as such; else it may be an international one that has lost its plus.
     fn without_plus(self, digits: &str) -> Option<String> {
-        let parsed = self.country.and_then(|country| phonenumber::parse(Some(country), digits).ok());
-        let national = parsed.map(|it| (format!("{}{}", it.code().value(), it.national()), it.is_valid()));
+        let national = self.country.and_then(|plan| plan.read_written(digits));
         match national {
-            Some((national, true)) => Some(national),
+            Some(national) if trunk::is_valid_number(&national) => Some(national),
             _ if trunk::has_possible_length(digits, false) => Some(digits.to_owned()),
-            _ => national.map(|(national, _)| national).filter(|it| trunk::has_possible_length(it, false)),
+            _ => national
+                .or_else(|| Some(self.country?.with_code(digits)))
+                .filter(|national| trunk::has_possible_length(national, false)),
         }
     }
 }
 
-/// The country code that international digits begin with.
-pub(crate) fn country_code(digits: &str) -> Option<&str> {
-    let is_code = |code: &&str| code.parse::<u16>().is_ok_and(|code| DATABASE.region(&code).is_some());
-    (1..=3).filter_map(|length| digits.get(..length)).find(is_code)
-}
-
 /// Whether a leading zero of a national number is left out behind this country code. In Italy it stays.
 pub(crate) fn drops_zero(code: &str) -> bool {
-    let plans = code.parse::<u16>().ok().and_then(|code| DATABASE.by_code(&code)).unwrap_or_default();
-    plans.iter().any(|plan| plan.national_prefix() == Some("0"))
+    NationalPlan::of_code(code).is_some_and(|plan| plan.national_prefix == Some("0"))
 }
 
 /// `31 020 555 0101` without its zero.
 fn without_trunk_prefix(digits: &str) -> String {
-    let has_zero = digits.bytes().take(4).any(|b| b == b'0');
-    let code = if has_zero { country_code(digits) } else { None };
-    match code.and_then(|code| Some((code, digits[code.len()..].strip_prefix('0')?))) {
-        Some((code, rest)) if drops_zero(code) => format!("{code}{rest}"),
-        _ => digits.to_owned(),
-    }
+    trunk::without_trunk_zero(digits).unwrap_or_else(|| digits.to_owned())
 }
 
 fn too_many(text: &str) -> String {

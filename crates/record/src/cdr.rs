@@ -198,12 +198,16 @@ impl Cdr {
 
     /// Sets price and cost by the tariffs of the trunk and the gateway.
     pub fn rate(&mut self, resources: &Resources) {
-        self.rate_by(|scope, _| resources.tariff_of(scope));
+        self.rate_by(trunk::Matching::default(), |scope, _| resources.tariff_of(scope));
     }
 
     /// The same with the tariff that `tariff_of` gives for a trunk or gateway and the rated number.
-    pub fn rate_by<'t>(&mut self, tariff_of: impl Fn(&Scope, &str) -> Option<&'t Tariff>) {
-        let call = self.rated();
+    pub fn rate_by<'t>(
+        &mut self,
+        matching: trunk::Matching,
+        tariff_of: impl Fn(&Scope, &str) -> Option<&'t Tariff>,
+    ) {
+        let call = Rated { matching, ..self.rated() };
         let price = |scope: Option<Scope>| tariff_of(&scope?, call.to)?.price(call).map(Box::new);
         let prices =
             (price(self.trunk.clone().map(Scope::Trunk)), price(self.carrier().cloned().map(Scope::Gateway)));

@@ -68,6 +68,7 @@ impl Facts {
             caller,
             at,
             lasted_ms: None,
+            matching: trunk::Matching::default(),
         }
     }
 

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::dial_plan::NationalPlan;
+use crate::country::calling_code;
+use crate::dial_plan::{NationalPlan, is_service_number};
 use crate::name::Name;
-use crate::number::digits_after;
+use crate::number::{digits_after, is_dialled_form};
 use crate::rating::{Charged, Rated};
 use crate::resource::{Gateway, Money, Tariff};
 use crate::resources::Resources;
@@ -35,6 +36,31 @@ pub(crate) struct Routed<'a> {
     /// The country of a short number, whose gateways carry it too.
     pub(crate) country: Option<&'static NationalPlan>,
     pub(crate) reach: Reach,
+    pub(crate) prefixes: Prefixes,
+}
+
+/// The prefixes that may take a call, of those that its number begins with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Prefixes {
+    All,
+    /// For a long number: all but those that are service numbers, such as 911.
+    Long,
+    /// For a short number: all but calling codes without their plus, such as 91.
+    Short,
+    /// Those that were written for this short number.
+    Dedicated,
+}
+
+impl Prefixes {
+    fn include(self, prefix: &str, number: &str) -> bool {
+        let is_calling_code = || prefix != number && calling_code(prefix).is_some();
+        match self {
+            Prefixes::All => true,
+            Prefixes::Long => !is_service_number(prefix),
+            Prefixes::Short => !is_calling_code(),
+            Prefixes::Dedicated => prefix.len() >= 2 && !is_calling_code(),
+        }
+    }
 }
 
 /// Which gateways and routes may carry a call.
@@ -68,8 +94,8 @@ pub(crate) struct Carriers {
 #[derive(Debug, Default)]
 struct PstnRoutes {
     /// The routes of a prefix: those with a schedule first, then by name.
-    routes: Prefixes<Vec<(Arc<Route>, Vec<Carrier>)>>,
-    gateways: Prefixes<Vec<Carrier>>,
+    routes: PrefixTable<Vec<(Arc<Route>, Vec<Carrier>)>>,
+    gateways: PrefixTable<Vec<Carrier>>,
 }
 
 #[derive(Debug, Clone)]
@@ -79,7 +105,14 @@ struct Carrier {
 }
 
 /// The lowest rank is tried first. Ties are broken by weight.
-type Rank = (bool, u64, u64);
+type Rank = (Form, bool, u64, u64);
+
+/// The form of the number that a prefix is written in. One that the operator has written for the dialled form comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Form {
+    Dialled,
+    Other,
+}
 
 type Candidates<'a> = SmallVec<[(Rank, Carried<'a>); 4]>;
 
@@ -148,7 +181,13 @@ impl Carriers {
 
 impl PstnRoutes {
     fn carry(&self, routed: Routed<'_>, is_extension: bool, resources: &Resources) -> Candidates<'_> {
+        let gateways = self.gateways.matches(routed);
+        let has_dialled_form = gateways.first().is_some_and(|found| found.form == Form::Dialled);
         for Match { prefix, value: routes, .. } in self.routes.matches(routed) {
+            // A route for the canonical form does not hide a gateway for the dialled one.
+            if has_dialled_form && !routed.call.to.starts_with(prefix) {
+                continue;
+            }
             for (route, gateways) in routes {
                 let takes_number = !is_extension || !prefix.is_empty() || route.takes_extensions;
                 if takes_number && route.applies(resources, routed.call.at) {
@@ -156,14 +195,18 @@ impl PstnRoutes {
                 }
             }
         }
-        self.offered(routed, is_extension)
+        PstnRoutes::offered(&gateways, routed, is_extension)
     }
 
     /// Ranks gateways by their own settings: known prices first, by priority and price; then by longest prefix and
     /// priority.
-    fn offered(&self, routed: Routed<'_>, is_extension: bool) -> Candidates<'_> {
+    fn offered<'a>(
+        gateways: &[Match<'a, Vec<Carrier>>],
+        routed: Routed<'_>,
+        is_extension: bool,
+    ) -> Candidates<'a> {
         let mut found = Candidates::new();
-        for Match { prefix, digits_left, value: carriers } in self.gateways.matches(routed) {
+        for &Match { prefix, form, digits_left, value: carriers } in gateways {
             for carrier in carriers
                 .iter()
                 .filter(|it| !is_extension || !prefix.is_empty() || it.gateway.takes_extensions)
@@ -174,8 +217,8 @@ impl PstnRoutes {
                 }
                 let priority = u64::from(carried.gateway.priority);
                 let rank = match carried.price {
-                    Some(price) => (false, priority, price.0),
-                    None => (true, digits_left as u64, priority),
+                    Some(price) => (form, false, priority, price.0),
+                    None => (form, true, digits_left as u64, priority),
                 };
                 found.push((rank, carried));
             }
@@ -192,9 +235,9 @@ fn of_route<'a>(
     routed: Routed<'_>,
 ) -> Candidates<'a> {
     let rank = |place: u64, price: Option<Money>| match route.order {
-        RouteOrder::Listed => (false, place, 0),
-        RouteOrder::Price => (price.is_none(), price.unwrap_or_default().0, 0),
-        RouteOrder::Weight => (false, 0, 0),
+        RouteOrder::Listed => (Form::Other, false, place, 0),
+        RouteOrder::Price => (Form::Other, price.is_none(), price.unwrap_or_default().0, 0),
+        RouteOrder::Weight => (Form::Other, false, 0, 0),
     };
     let carried = gateways.iter().zip(0..).filter_map(|(carrier, place)| {
         let carried = carrier.carried(Some(route), prefix, routed)?;
@@ -247,26 +290,27 @@ impl Carrier {
 
 /// Values indexed by number prefix.
 #[derive(Debug)]
-struct Prefixes<T> {
+struct PrefixTable<T> {
     table: BTreeMap<String, T>,
     bytes_max: usize,
 }
 
-impl<T> Default for Prefixes<T> {
+impl<T> Default for PrefixTable<T> {
     fn default() -> Self {
-        Prefixes { table: BTreeMap::new(), bytes_max: 0 }
+        PrefixTable { table: BTreeMap::new(), bytes_max: 0 }
     }
 }
 
 /// An entry whose prefix matches a number.
 struct Match<'a, T> {
     prefix: &'a str,
+    form: Form,
     digits_left: usize,
     value: &'a T,
 }
 
-impl<T> Prefixes<T> {
-    /// The entries that match any form of the called number, the most specific first.
+impl<T> PrefixTable<T> {
+    /// The entries that match any form of the called number, those for its dialled form first, then the most specific.
     fn matches(&self, routed: Routed<'_>) -> SmallVec<[Match<'_, T>; 4]> {
         let Rated { to, canonical, .. } = routed.call;
 
@@ -275,23 +319,30 @@ impl<T> Prefixes<T> {
             for length in 0..=self.bytes_max.min(number.len()) {
                 if let Some((prefix, value)) =
                     number.get(..length).and_then(|prefix| self.table.get_key_value(prefix))
+                    && routed.prefixes.include(prefix, number)
                 {
-                    found.push(Match { prefix, digits_left: digits_after(prefix, number), value });
+                    let form = if canonical.is_some() && is_dialled_form(prefix) {
+                        Form::Dialled
+                    } else {
+                        Form::Other
+                    };
+                    found.push(Match { prefix, form, digits_left: digits_after(prefix, number), value });
                 }
             }
         }
         // Only the whole country's entry counts: 112 is not a number in +491.
         if let Some((prefix, value)) =
             routed.country.and_then(|plan| self.table.get_key_value(&format!("+{}", plan.code)))
+            && routed.prefixes != Prefixes::Dedicated
         {
-            found.push(Match { prefix, digits_left: to.len(), value });
+            found.push(Match { prefix, form: Form::Other, digits_left: to.len(), value });
         }
-        found.sort_by_key(|found| found.digits_left);
+        found.sort_by_key(|found| (found.form, found.digits_left));
         found
     }
 }
 
-impl<T: Default> Prefixes<T> {
+impl<T: Default> PrefixTable<T> {
     fn entry(&mut self, prefix: &str) -> &mut T {
         self.bytes_max = self.bytes_max.max(prefix.len());
         self.table.entry(prefix.to_owned()).or_default()

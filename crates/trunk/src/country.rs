@@ -28,13 +28,6 @@ pub(crate) fn calling_code(digits: &str) -> Option<&'static str> {
     (!is_area).then_some(code)
 }
 
-/// Whether the digits of a number in +1 begin with an assigned area code.
-pub(crate) fn has_area_code(digits: &str) -> bool {
-    digits
-        .get(..CODE_DIGITS_MAX)
-        .is_some_and(|area| CODES.binary_search_by(|(code, _)| (*code).cmp(area)).is_ok())
-}
-
 /// Whether an international number has a length that its country uses. `digits` has no plus.
 ///
 /// One that was dialled without a plus may be a national number of another country, so it must also have a length of the

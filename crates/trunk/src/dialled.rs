@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use machine::museum::planted;
 
 use crate::country::calling_code;
+use crate::dial_plan::{NationalPlan, calling_code_of, is_valid_number, without_trunk_zero};
 use crate::number::unescape;
 use crate::settings::Identity;
 
@@ -116,23 +117,27 @@ fn global(digits: &str, context: Option<&str>, prefixes: &BTreeMap<String, Strin
 /// A number as it is dialled in a country. A context need not make a number of what it is the context of (RFC 3966 §5.1.5:
 /// 911 in `+1` is not +1 911), so that extensions and short codes stay what they are.
 fn in_country(code: &str, digits: &str) -> Option<String> {
-    if digits.len() < LOCAL_MIN {
-        return None;
-    }
-    let international = if code == "1" { "011" } else { "00" };
-    let global = match digits.strip_prefix(international) {
-        Some(rest) => format!("+{rest}"),
-        None => {
-            let national = match code {
-                "1" => digits.strip_prefix('1'),
-                "7" => digits.strip_prefix('8').filter(|rest| rest.len() == 10),
-                _ if KEEP_THEIR_ZERO.contains(&code) => None,
-                _ => digits.strip_prefix('0'),
-            };
-            format!("+{code}{}", national.unwrap_or(digits))
+    let plan = NationalPlan::of_code(code)?;
+    let read = plan.read_written(digits);
+    let global = match read {
+        Some(global) if digits.len() >= LOCAL_MIN => global,
+        // As short as an extension, as all numbers are in Greenland.
+        Some(global)
+            if digits.len() >= SHORT_NATIONAL_MIN
+                && plan.national_prefix.is_none()
+                && is_valid_number(&global) =>
+        {
+            global
         }
+        None if digits.len() >= LOCAL_MIN => {
+            match digits.strip_prefix(if code == "1" { "011" } else { "00" }) {
+                Some(abroad) => abroad.to_owned(),
+                None => plan.with_code(digits),
+            }
+        }
+        _ => return None,
     };
-    is_global(&global).then_some(global)
+    Some(format!("+{global}")).filter(|global| is_global(global))
 }
 
 /// Whether a text is a plus and an international number: 7 to 15 digits (E.164 §6), 11 in the countries of +1.
@@ -190,7 +195,10 @@ fn digits_of(text: &str) -> Option<Cow<'_, str>> {
         return (!digits.is_empty()).then_some(Cow::Borrowed(text));
     }
     // `+31 (0)20`: the zero is for those who dial without the country's code.
-    let keeps_it = |global: &str| KEEP_THEIR_ZERO.iter().any(|code| global.starts_with(code));
+    let keeps_it = |global: &str| {
+        let national = calling_code_of(global).and_then(|code| global.strip_prefix(code));
+        national.is_some_and(|national| national.starts_with('0')) && without_trunk_zero(global).is_none()
+    };
     if digits.strip_prefix('+').is_some_and(|global| !keeps_it(global))
         && let Some((code, rest)) = text.split_once("(0)")
     {
@@ -230,11 +238,10 @@ const GLOBAL_MAX: usize = 20;
 const LOCAL_MAX: usize = 40;
 /// Fewest digits of a local number that a country's code may stand before.
 const LOCAL_MIN: usize = 7;
+/// The same, if it is a valid number of a country without a national prefix.
+const SHORT_NATIONAL_MIN: usize = 5;
 /// Fewest digits of a number that an empty prefix stands for.
 const UNMARKED_MIN: usize = 8;
-/// Countries whose numbers begin with a zero also when they are called from abroad: Italy, San Marino, the Vatican,
-/// Ivory Coast, Benin, Gabon and the Republic of the Congo.
-pub(crate) const KEEP_THEIR_ZERO: [&str; 7] = ["39", "378", "379", "225", "229", "241", "242"];
 
 #[cfg(test)]
 mod tests {

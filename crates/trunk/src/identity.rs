@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
 use crate::bindings::Bindings;
+use crate::dial_plan::DialPlan;
 use crate::name::Name;
 use crate::number::{in_format, international, same};
 use crate::party::Party;
@@ -124,7 +125,11 @@ impl Resources {
     ) -> Result<Caller, Reject> {
         let usual = self.caller_from_trunk(trunk, received);
         let is_foreign = match &usual {
-            Ok(caller) => !caller.asserted.is_empty() && !same(&caller.number, &caller.asserted),
+            Ok(caller) => {
+                !caller.asserted.is_empty()
+                    && !same(&caller.number, &caller.asserted)
+                    && !self.is_own(trunk, &caller.asserted)
+            }
             Err(reject) => matches!(reject, Reject::CallerIdForeign { .. }),
         };
         if !is_foreign {
@@ -283,11 +288,16 @@ impl Resources {
         Caller { number, display, asserted, source, private: received.wants_privacy(), restricted_to: None }
     }
 
-    /// A number as the trunk's own list has it, if it may present it.
+    /// A number as the trunk's own list has it, if it may present it. It may be written in any form that the trunk dials.
     fn own_form(&self, trunk: &Trunk, number: &str) -> Option<String> {
         if number.is_empty() {
             return None;
         }
+        self.listed_form(trunk, number)
+            .or_else(|| self.listed_form(trunk, &DialPlan::new(self, trunk).canonical(number)?))
+    }
+
+    fn listed_form(&self, trunk: &Trunk, number: &str) -> Option<String> {
         if trunk.caller_ids.is_empty() {
             return self
                 .number(number)

@@ -96,7 +96,9 @@ pub use chosen::Chosen;
 pub use claims::Claims;
 pub use country::{has_possible_length, is_country, may_begin_a_number};
 pub use delivery::InFlow;
-pub use dial_plan::{Called, DialPlan, NationalPlan, NumberKind};
+pub use dial_plan::{
+    Called, DialPlan, NationalPlan, NumberKind, calling_code_of, is_valid_number, without_trunk_zero,
+};
 pub use draft::{Draft, Row};
 pub use failover::{Next, Outcome};
 pub use forward::Forward;
@@ -119,7 +121,7 @@ pub use probed::Probed;
 pub use quality::{Demotion, Evidence, Quality, Samples, Shortfall};
 pub use quirk::Quirk;
 pub use rates::Rates;
-pub use rating::{Charged, Covered, Price, Quote, Rated, Rating};
+pub use rating::{Charged, Covered, Matching, Price, Quote, Rated, Rating};
 pub use reach::{is_public, may_reach};
 pub use redirect::{Forwarded, Forwards, Offered, Redirected, Unfollowed};
 pub use references::Reference;

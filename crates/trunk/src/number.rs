@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::country::countries;
+use crate::country::{countries, may_begin_a_number};
 use crate::settings::NumberFormat;
 use crate::target::is_user_byte;
 
@@ -133,6 +133,11 @@ pub fn is_extension(called: &str) -> bool {
 pub(crate) fn digits_after(prefix: &str, number: &str) -> usize {
     let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
     if prefix.is_empty() { usize::MAX } else { digits(number).saturating_sub(digits(prefix)) }
+}
+
+/// Whether a prefix is written for the dialled form of numbers, such as `06`: no international number begins with it.
+pub(crate) fn is_dialled_form(prefix: &str) -> bool {
+    !prefix.starts_with('+') && !may_begin_a_number(prefix)
 }
 
 /// A number as people write it, without its spaces, punctuation and `(0)`: `+31 (0)20 555-0101` is `+31205550101`.

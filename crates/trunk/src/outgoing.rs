@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 use machine::museum::planted;
 
-use crate::carriers::{Carried, Reach, Routed};
+use crate::carriers::{Carried, Prefixes, Reach, Routed};
 use crate::dial_plan::{Called, DialPlan, NumberKind};
 use crate::dialled::Dialled;
 use crate::name::Name;
@@ -65,16 +65,17 @@ impl<'a> Gate<'a> {
         });
         let mut targets = Order::default();
         for Carried { gateway, .. } in carriers {
+            let dial_plan = DialPlan::new(self.0, trunk);
             match via {
-                Via::Gateway(_, user) => push_gateway(&mut targets, gateway, user, None, routing),
+                Via::Gateway(_, user) => {
+                    let Some(user) = dial_plan.sent_as_written(called, user, &gateway.identity) else {
+                        continue;
+                    };
+                    push_gateway(&mut targets, gateway, &user, None, routing);
+                }
                 Via::Routes => {
-                    push_gateway(
-                        &mut targets,
-                        gateway,
-                        &escape(&gateway.identity.sent(&called.number)),
-                        None,
-                        routing,
-                    );
+                    let Some(number) = dial_plan.sent(called, &gateway.identity) else { continue };
+                    push_gateway(&mut targets, gateway, &escape(&number), None, routing);
                 }
             }
         }
@@ -102,9 +103,14 @@ impl<'a> Gate<'a> {
             NumberKind::Extension => (Reach::Extension, None),
             NumberKind::Public => (Reach::Public, None),
         };
+        let prefixes = match called.kind {
+            NumberKind::Emergency | NumberKind::Short { .. } => Prefixes::Short,
+            NumberKind::Extension => Prefixes::All,
+            NumberKind::Public => Prefixes::Long,
+        };
         self.0.carriers_of(
             trunk.tenant.as_ref(),
-            Routed { call: routing.leg(called), country, reach },
+            Routed { call: routing.leg(called), country, reach, prefixes },
             routing.draw,
         )
     }
@@ -147,11 +153,11 @@ impl<'a> Gate<'a> {
     ///
     /// # Errors
     /// The rejection that a call to the number would get.
-    pub fn transferred(self, trunk: &Trunk, written: &str) -> Result<String, Reject> {
+    pub fn transferred(self, trunk: &Trunk, written: &str) -> Result<Called, Reject> {
         let called = self.classify(trunk, written)?;
         let hosted = called.hosted(self.0).map(|(number, _)| number);
         if called.kind == NumberKind::Emergency || hosted.is_some_and(|number| number.is_of(&trunk.name)) {
-            return Ok(called.number);
+            return Ok(called);
         }
         self.0.check_length(trunk, written, &called)?;
         trunk.destinations.check(&called)?;
@@ -159,7 +165,7 @@ impl<'a> Gate<'a> {
             Some(owner) => self.check_hosted(trunk, owner, &called)?,
             None => self.check_listed(trunk, &called)?,
         }
-        Ok(called.number)
+        Ok(called)
     }
 
     /// Classifies what a trunk dials. A suspended trunk may dial emergency numbers only.

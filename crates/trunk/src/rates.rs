@@ -1,11 +1,14 @@
 //! The rates of a tariff: in the order in which they were given, and indexed by prefix. Clones share their memory.
 
 use imbl::{OrdMap, Vector};
-use machine::WallTime;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
 use smol_str::SmolStr;
 
+use crate::country::calling_code;
+use crate::dial_plan::is_service_number;
+use crate::number::is_extension;
+use crate::rating::{Matching, Rated};
 use crate::tariff::Rate;
 
 /// A list of rates in which the longest prefix of a number is found without a scan.
@@ -20,6 +23,8 @@ struct Indexed {
     incoming: OrdMap<SmolStr, SmallVec<[u32; 4]>>,
     prefix_bytes_max: usize,
     depend_on_caller: bool,
+    /// Whether some prefix has a plus. Otherwise all of them may be international numbers.
+    has_plus: bool,
 }
 
 impl Rates {
@@ -98,28 +103,50 @@ impl Rates {
         (0..=longest).rev().flat_map(of_length).flatten()
     }
 
-    /// All rates whose prefix matches a number.
-    pub(crate) fn matching<'a>(&'a self, number: &'a str) -> impl Iterator<Item = &'a Rate> {
-        self.prefixes(number).flat_map(|it| self.of_prefix(it, false).chain(self.of_prefix(it, true)))
+    /// Whether a prefix that a number begins with is meant for it. 211 is not South Sudan, and 411 is not in Switzerland.
+    fn is_meant_for(&self, prefix: &str, number: &str, matching: Matching) -> bool {
+        if matching == Matching::Specific || prefix == number {
+            return true;
+        }
+        if is_extension(number) {
+            calling_code(prefix).is_none() || !is_service_number(number)
+        } else {
+            !self.0.has_plus || !is_service_number(prefix)
+        }
     }
 
-    /// The rate for a call: of the longest prefix that has one in force for this caller, the one that fits best.
-    pub(crate) fn best(&self, number: &str, incoming: bool, caller: &str, at: WallTime) -> Option<&Rate> {
+    /// All rates whose prefix matches a number.
+    pub(crate) fn matching<'a>(
+        &'a self,
+        number: &'a str,
+        matching: Matching,
+    ) -> impl Iterator<Item = &'a Rate> {
+        let rates =
+            self.prefixes(number).flat_map(|it| self.of_prefix(it, false).chain(self.of_prefix(it, true)));
+        rates.filter(move |rate| self.is_meant_for(&rate.prefix, number, matching))
+    }
+
+    /// The rate for a form of a call's number: of the longest prefix that has one in force for this caller, the one that
+    /// fits best.
+    pub(crate) fn best(&self, number: &str, incoming: bool, call: Rated<'_>) -> Option<&Rate> {
         self.prefixes(number).find_map(|prefix| {
-            let fitting = self.of_prefix(prefix, incoming).filter_map(|it| Some((it.fit(caller, at)?, it)));
-            fitting.max_by_key(|(fit, _)| *fit).map(|(_, rate)| rate)
+            let fitting =
+                self.of_prefix(prefix, incoming).filter_map(|it| Some((it.fit(call.caller, call.at)?, it)));
+            let (_, rate) = fitting.max_by_key(|(fit, _)| *fit)?;
+            self.is_meant_for(prefix, number, call.matching).then_some(rate)
         })
     }
 }
 
 impl Extend<Rate> for Rates {
     fn extend<I: IntoIterator<Item = Rate>>(&mut self, rates: I) {
-        let Indexed { rows, outgoing, incoming, prefix_bytes_max, depend_on_caller } = &mut *self.0;
+        let Indexed { rows, outgoing, incoming, prefix_bytes_max, depend_on_caller, has_plus } = &mut *self.0;
         for rate in rates {
             let index = if rate.incoming { &mut *incoming } else { &mut *outgoing };
             index.entry(rate.prefix.clone()).or_default().push(u32::try_from(rows.len()).unwrap_or(u32::MAX));
             *prefix_bytes_max = rate.prefix.len().max(*prefix_bytes_max);
             *depend_on_caller |= rate.depends_on_caller();
+            *has_plus |= rate.prefix.starts_with('+');
             rows.push_back(rate);
         }
     }

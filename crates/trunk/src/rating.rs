@@ -9,7 +9,7 @@ use smol_str::SmolStr;
 use crate::jurisdiction::Jurisdiction;
 use crate::money::{Money, UnitPrice};
 use crate::name::Name;
-use crate::number::digits_after;
+use crate::number::{digits_after, is_dialled_form};
 use crate::party::Direction;
 use crate::tariff::{Rate, Tariff};
 
@@ -48,12 +48,32 @@ pub struct Rated<'a> {
     pub at: WallTime,
     /// From answer to end; absent if it was never answered.
     pub lasted_ms: Option<u64>,
+    /// How its rate is chosen.
+    pub matching: Matching,
+}
+
+/// The rules by which a rate's prefix matches a number. Every node of a cluster must apply the same.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Matching {
+    /// Up to format version 15: the more specific prefix counts, and one without a plus matches any number.
+    Specific,
+    /// A prefix in dialled form comes first, and short numbers are told from long ones.
+    #[default]
+    ByForm,
 }
 
 impl<'a> Rated<'a> {
     /// An outgoing call that is not answered yet.
     pub const fn outgoing(to: &'a str, caller: &'a str, at: WallTime) -> Rated<'a> {
-        Rated { direction: Direction::Out, to, canonical: None, caller, at, lasted_ms: None }
+        Rated {
+            direction: Direction::Out,
+            to,
+            canonical: None,
+            caller,
+            at,
+            lasted_ms: None,
+            matching: Matching::ByForm,
+        }
     }
 }
 
@@ -149,24 +169,28 @@ impl Tariff {
         }
     }
 
-    /// The more specific of the rates for the dialled and the canonical form. A block of the dialled form always counts.
+    /// A rate written for the dialled form, else the more specific of those for the dialled and the canonical form. A block
+    /// of either form always counts.
     fn best(&self, call: Rated<'_>, incoming: bool) -> Option<&Rate> {
-        let best = |number| self.rates.best(number, incoming, call.caller, call.at);
+        let best = |number| self.rates.best(number, incoming, call);
         let Some(canonical) = call.canonical else { return best(call.to) };
         let rank = |rate: &Rate, number| (digits_after(&rate.prefix, number), !rate.blocked);
         match (best(call.to), best(canonical)) {
-            (Some(dialled), Some(other))
-                if !dialled.blocked && rank(other, canonical) < rank(dialled, call.to) =>
-            {
-                Some(other)
+            (Some(dialled), Some(other)) if !dialled.blocked => {
+                let prefers_other = match call.matching {
+                    Matching::ByForm if is_dialled_form(&dialled.prefix) => other.blocked,
+                    _ => rank(other, canonical) < rank(dialled, call.to),
+                };
+                Some(if prefers_other { other } else { dialled })
             }
             (dialled, other) => dialled.or(other),
         }
     }
 
     /// The same tariff with only the rates whose prefix matches a number or its canonical form.
-    pub fn excerpt(&self, number: &str, canonical: Option<&str>) -> Tariff {
-        let rates = std::iter::once(number).chain(canonical).flat_map(|number| self.rates.matching(number));
+    pub fn excerpt(&self, number: &str, canonical: Option<&str>, matching: Matching) -> Tariff {
+        let rates =
+            std::iter::once(number).chain(canonical).flat_map(|number| self.rates.matching(number, matching));
         Tariff { rates: rates.cloned().collect(), ..self.clone() }
     }
 }

@@ -45,7 +45,10 @@ fn refer_lines(
     let (Some(carrier), Ok(contact)) = (carrier, Uri::parse(target.as_bytes())) else {
         return Ok(identity.bridged_lines(refer, to));
     };
-    let user = trunk::escaped(&carrier.identity.sent(&called)).into_owned();
+    let Some(number) = trunk::DialPlan::new(resources, trunk).sent(&called, &carrier.identity) else {
+        return Err(reject::policy(&trunk::Reject::NoNumber { written: called.number }));
+    };
+    let user = trunk::escaped(&number);
     let mut out = [b"Refer-To: <sip:", user.as_bytes(), b"@", contact.host].concat();
     if let Some(port) = contact.port {
         out.extend_from_slice(format!(":{port}").as_bytes());

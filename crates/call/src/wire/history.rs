@@ -4,7 +4,7 @@
 use std::str;
 
 use sip::{Message, Name, NameAddr, Uri, Writer, decode};
-use trunk::settings::{Forwarding, Identity, Outbound, Settings};
+use trunk::settings::{Forwarding, Identity, NumberFormat, Outbound, Settings};
 use trunk::{DialPlan, Forward, NumberIn, Party, Resources};
 
 use crate::wire::address::{ANONYMOUS, Addresses};
@@ -153,6 +153,14 @@ impl<'a> History<'a> {
             return None;
         }
         let (outbound, mut entries) = (&to.outbound, read(invite, from));
+        if to.identity.number_format == NumberFormat::PlusE164 {
+            for entry in entries.iter_mut().filter(|entry| !entry.forward.number.starts_with('+')) {
+                if let Some(number) = trunk::international(&entry.forward.number) {
+                    entry.forward.number = number.into_owned();
+                    entry.is_converted = true;
+                }
+            }
+        }
         let has_form = outbound.forwarding != Forwarding::Auto
             || outbound.from_domain.is_some()
             || outbound.user_phone

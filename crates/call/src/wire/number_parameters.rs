@@ -2,7 +2,7 @@
 
 use sip::{Message, Name};
 use trunk::settings::Outbound;
-use trunk::{Party, Plan, Resources};
+use trunk::{DialPlan, Party, Plan, Resources};
 
 use crate::wire::context::settings;
 use crate::wire::user::named;
@@ -12,10 +12,13 @@ pub(crate) fn pass_called(resources: &Resources, sender: &Party, written: &str, 
     if !written.contains(';') || plan.emergency {
         return;
     }
+    let trunk = sender.trunk().and_then(|name| resources.trunks.get(name));
+    let canonical = trunk.and_then(|trunk| DialPlan::new(resources, trunk).canonical(&plan.called));
     for target in &mut plan.targets {
         let Some(to) = settings(resources, &target.party) else { continue };
         let number = trunk::split_uri(&target.uri).and_then(|(_, user, _)| user.split(';').next());
-        if number == Some(&trunk::escaped(&to.identity.sent(&plan.called))) {
+        let mut forms = [&plan.called].into_iter().chain(&canonical);
+        if forms.any(|form| number == Some(&trunk::escaped(&to.identity.sent(form)))) {
             to.outbound.pass_parameters(of_trunk(resources, sender), written, target);
         }
     }

@@ -46,7 +46,7 @@ impl Destinations {
     pub(super) fn new(table: &Table, options: &RateOptions) -> Result<Destinations> {
         let given = options.country_code.as_deref();
         let code = given.filter(|it| *it != "none").map(|it| it.trim_start_matches(['+', '0']));
-        if let Some(code) = code.filter(|code| phone::country_code(code) != Some(code)) {
+        if let Some(code) = code.filter(|code| trunk::calling_code_of(code) != Some(code)) {
             return Err(format!("--country-code {} is no country code, such as 1 or 49", shown(code)));
         }
         let mut groups = BTreeMap::new();

@@ -8,6 +8,7 @@ use trunk::{Rate, SmolStr, UnitPrice};
 use super::destinations::{Destinations, Origins};
 use super::status::{self, Status, Statuses};
 use super::{Deck, Entry, EntryKind, increments, titles};
+use crate::Result;
 use crate::budget::{Reserve, memory_of_rate};
 use crate::cell::{self, is_blank, shown};
 use crate::date::{Dates, Order};
@@ -16,7 +17,6 @@ use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::Table;
-use crate::{Result, phone};
 
 /// Reads the rows of one table into a deck.
 pub(super) struct RowReader<'a> {
@@ -175,7 +175,7 @@ impl<'a> RowReader<'a> {
                 Origins::Listed(origins) => (origins.clone(), kind),
                 Origins::Local => {
                     reading.warn("the origin `local` is taken as the country code of the destination");
-                    let code = phone::country_code(&prefix[1..]).unwrap_or(&prefix[1..]);
+                    let code = trunk::calling_code_of(&prefix[1..]).unwrap_or(&prefix[1..]);
                     (vec![format!("+{code}")], if kind == EntryKind::Rate { EntryKind::Local } else { kind })
                 }
             };

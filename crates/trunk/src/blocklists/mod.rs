@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::dial_plan::{Called, without_trunk_zero};
+use crate::dial_plan::{Called, without_surplus_digits, without_trunk_zero};
 use crate::identity::Caller;
 use crate::name::Name;
 use crate::number::{international_readings, is_extension};
@@ -119,7 +119,10 @@ impl Blocklists {
 
     /// Rejects a destination that is on the global list, or on that of the tenant that calls it.
     pub(crate) fn check_destination(&self, tenant: Option<&Name>, called: &Called) -> Result<(), Reject> {
-        match called.readings().any(|form| self.blocks(ListKind::Destinations, tenant, form)) {
+        // Many networks ignore surplus digits, so an entry for one number also blocks its longer forms.
+        let shortened = called.readings().filter_map(without_surplus_digits);
+        let mut forms = called.readings().chain(shortened);
+        match !self.0.is_empty() && forms.any(|form| self.blocks(ListKind::Destinations, tenant, form)) {
             true => Err(Reject::BlockedDestination { called: called.number.clone() }),
             false => Ok(()),
         }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::dial_plan::NationalPlan;
 use crate::number::{clipped, compact};
 
 /// An international number, or a prefix of such numbers.
@@ -15,7 +16,7 @@ pub struct Pattern(u64);
 
 impl Pattern {
     /// Reads `+31612345678`, or the prefix `+882*`; `00` stands for the plus. `country_code`, such as `+31` or `+` alone, is
-    /// put before an entry that has neither, in place of a national 0.
+    /// put before an entry that has neither, in place of the national prefix.
     ///
     /// # Errors
     /// A message that says how to write the entry.
@@ -28,27 +29,26 @@ impl Pattern {
         if given.is_empty() || !given.bytes().all(|b| b.is_ascii_digit()) {
             return wrong("is no number or prefix: write +31612345678, or +882* for a prefix");
         }
-        let (code, rest) = match (global, country_code.map(|it| it.trim_start_matches('+'))) {
-            (Some(digits), _) => ("", digits),
-            // Italian numbers keep their 0.
-            (None, Some(code @ ("" | "39"))) => (code, text),
-            // In North America the national prefix is 1.
-            (None, Some("1")) => ("1", text.strip_prefix('1').unwrap_or(text)),
-            (None, Some(code)) => (code, text.strip_prefix('0').unwrap_or(text)),
+        let number = match (global, country_code.map(|it| it.trim_start_matches('+'))) {
+            (Some(_), _) | (None, Some("")) => given.to_owned(),
+            (None, Some(code)) => match NationalPlan::of_code(code) {
+                Some(plan) if is_prefix => plan.with_code(text),
+                Some(plan) => plan.read_written(text).unwrap_or_else(|| plan.with_code(text)),
+                None => [code, text.strip_prefix('0').unwrap_or(text)].concat(),
+            },
             (None, None) => {
                 return wrong(
                     "has no +: add it, or give --country-code (+31, or + if the entries have theirs)",
                 );
             }
         };
-        let digits = || code.bytes().chain(rest.bytes());
-        match code.len() + rest.len() {
-            _ if digits().next() == Some(b'0') => wrong("has no country code: none begins with 0"),
+        match number.len() {
+            _ if number.starts_with('0') => wrong("has no country code: none begins with 0"),
             length if length > DIGITS_MAX => wrong("has more than 15 digits"),
             length if length < DIGITS_MIN && !is_prefix => {
                 wrong("is too short for a number: end a prefix with *")
             }
-            _ => Ok(Pattern(beginnings(digits()).last().unwrap_or_default() | u64::from(is_prefix))),
+            _ => Ok(Pattern(beginnings(number.bytes()).last().unwrap_or_default() | u64::from(is_prefix))),
         }
     }
 

@@ -9,16 +9,18 @@ use crate::resources::Resources;
 /// A called number, as rules, routes and tariffs see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Called {
-    /// The form that is sent and recorded: as dialled, with `dial_prefixes` and `number_format` applied.
+    /// The form that is recorded: as dialled, with `dial_prefixes` and `number_format` applied.
     pub number: String,
     /// Its canonical form, if that is known and differs.
     pub canonical: Option<String>,
     /// Its class.
     pub kind: NumberKind,
-    /// What else it might reach, if it has no canonical form.
+    /// What else it might reach, if it is no valid number.
     pub(crate) suspected: Vec<String>,
     /// Whether it is a national number of the trunk's `country`, so that its digits are no international number.
     pub(crate) is_national: bool,
+    /// Whether it is an extension of another tenant, which this trunk can't reach.
+    pub(crate) is_foreign_extension: bool,
 }
 
 /// The class of a called number.
@@ -41,12 +43,24 @@ pub enum NumberKind {
 
 impl Called {
     pub(super) const fn new(number: String, canonical: Option<String>, kind: NumberKind) -> Called {
-        Called { number, canonical, kind, suspected: Vec::new(), is_national: false }
+        Called {
+            number,
+            canonical,
+            kind,
+            suspected: Vec::new(),
+            is_national: false,
+            is_foreign_extension: false,
+        }
     }
 
     /// The canonical form, or the number as dialled if there is no other.
     pub fn canonical(&self) -> &str {
         self.canonical.as_deref().unwrap_or(&self.number)
+    }
+
+    /// The canonical form, if it has one.
+    pub(super) fn international(&self) -> Option<&str> {
+        Some(self.canonical()).filter(|number| number.starts_with('+'))
     }
 
     /// The number as dialled, and its canonical form if that differs. A prefix in a rule may be written in either.
@@ -67,6 +81,7 @@ impl Called {
     /// The DID of this cluster that is called, with the form that names it.
     pub fn hosted<'r>(&self, resources: &'r Resources) -> Option<(&'r Arc<Number>, &str)> {
         match self.kind {
+            _ if self.is_foreign_extension => None,
             NumberKind::Emergency | NumberKind::Short { .. } => None,
             NumberKind::Extension | NumberKind::Public => {
                 self.international_forms().find_map(|form| Some((resources.number(form)?, form)))

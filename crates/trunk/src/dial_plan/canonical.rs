@@ -1,8 +1,8 @@
 //! The canonical form of a dialled number: a plus and its international digits (E.164).
 
-use super::national::NationalPlan;
-use crate::country::{calling_code, has_possible_length};
-use crate::dialled::KEEP_THEIR_ZERO;
+use super::national::{NationalPlan, Reading, UNMARKED_DIGITS_MIN, behind, without_trunk_zero};
+use super::numbering::{Numbering, is_valid_number};
+use crate::country::has_possible_length;
 use crate::number::is_extension;
 
 /// The canonical form of a number, if it is known and differs from `dialled`. `plan` gives the caller's country.
@@ -10,7 +10,7 @@ pub(super) fn of(dialled: &str, plan: impl FnOnce() -> Option<&'static NationalP
     let number = without_service_codes(dialled);
     if let Some(digits) = number.strip_prefix('+') {
         if digits.starts_with('0') {
-            return international_digits(digits, None).map(|digits| format!("+{digits}"));
+            return read(digits, None).map(with_plus);
         }
         return match without_trunk_zero(digits) {
             Some(digits) => Some(format!("+{digits}")),
@@ -20,71 +20,95 @@ pub(super) fn of(dialled: &str, plan: impl FnOnce() -> Option<&'static NationalP
     if is_extension(number) {
         return None;
     }
-    let digits = international_digits(number, plan())?;
-    Some(format!("+{}", without_trunk_zero(&digits).unwrap_or(digits)))
+    read(number, plan()).map(with_plus)
+}
+
+/// The canonical form of a reading.
+pub(super) fn with_plus(reading: Reading) -> String {
+    let digits = reading.into_digits();
+    format!("+{}", without_trunk_zero(&digits).unwrap_or(digits))
 }
 
 /// A number without the code that hides or shows the caller ID, and without the `#` that ends dialling.
 pub(super) fn without_service_codes(dialled: &str) -> &str {
-    let number = CALLER_ID_CODES.iter().find_map(|code| dialled.strip_prefix(code)).unwrap_or(dialled);
+    let number = split_caller_id_code(dialled).1;
     number.strip_suffix('#').unwrap_or(number)
 }
 
-/// A number behind an international prefix may have any length, since many networks ignore surplus digits.
-fn international_digits(number: &str, plan: Option<&NationalPlan>) -> Option<String> {
-    let behind = |prefix: &&str| {
-        number.strip_prefix(prefix).filter(|rest| rest.starts_with(|c| matches!(c, '1'..='9')))
-    };
-    let own_prefixes = plan.map(|plan| plan.international_prefixes).unwrap_or_default();
-    if let Some(digits) =
-        own_prefixes.iter().filter_map(behind).find(|digits| has_possible_length(digits, true))
-    {
-        return Some(digits.to_owned());
+/// The code that hides or shows the caller ID, which may be empty, and the rest of a number.
+pub(super) fn split_caller_id_code(dialled: &str) -> (&str, &str) {
+    CALLER_ID_CODES
+        .into_iter()
+        .find_map(|code| Some((code, dialled.strip_prefix(code)?)))
+        .unwrap_or(("", dialled))
+}
+
+/// Reads digits without a plus. Behind an international prefix they may have any length, since many networks ignore
+/// surplus digits.
+pub(super) fn read(number: &str, plan: Option<&NationalPlan>) -> Option<Reading> {
+    if let Some(reading) = plan.and_then(|plan| plan.read(number)) {
+        return Some(reading);
     }
-    if let Some(digits) = plan.and_then(|plan| plan.read_national(number)) {
-        return Some(digits);
-    }
-    if let Some(digits) = own_prefixes.iter().chain(&USUAL_PREFIXES).find_map(behind) {
+    // A prefix such as Finland's 990 can also begin a local number.
+    let own = plan
+        .filter(|_| number.starts_with('0'))
+        .and_then(|plan| plan.behind_international_prefixes(number).next());
+    if let Some(digits) = own.or_else(|| USUAL_PREFIXES.iter().find_map(|prefix| behind(prefix, number))) {
         // Outside North America 011 may begin a national number that the plan does not describe.
         let may_be_national =
             number.starts_with("011") && plan.is_some_and(|plan| plan.national_prefix == Some("0"));
-        return (!may_be_national || has_possible_length(digits, true)).then(|| digits.to_owned());
+        return (!may_be_national || has_possible_length(digits, true))
+            .then(|| Reading::International(digits.to_owned()));
     }
     let has_own_code = plan.is_some_and(|plan| number.starts_with(plan.code));
     (number.len() + usize::from(has_own_code) >= UNMARKED_DIGITS_MIN && has_possible_length(number, false))
-        .then(|| number.to_owned())
+        .then(|| Reading::Unmarked(number.to_owned()))
 }
 
-/// The international numbers that a carrier might reach by a number without a canonical form: a number of a wrong
-/// length, or one behind a code that selects a carrier or a service. They may refuse a call, but never allow or price it.
-pub(super) fn suspected(dialled: &str, plan: Option<&NationalPlan>) -> Vec<String> {
-    let number = without_service_codes(dialled);
-    let is_long = number.len() > UNMARKED_DIGITS_MIN;
-    let mut readings = Vec::from_iter(number.strip_prefix("011").map(|digits| format!("+{digits}")));
-    match (plan, number.strip_prefix('0')) {
+/// The international numbers that a carrier might reach by digits that are no valid number: a number of a wrong length, or
+/// one behind a code that selects a carrier or a service. They may refuse a call, but never allow or price it.
+pub(super) fn suspected(number: &str, plan: Option<&NationalPlan>) -> Vec<String> {
+    let mut readings = Vec::from_iter(number.strip_prefix("011").map(str::to_owned));
+    if number.len() > UNMARKED_DIGITS_MIN && !number.starts_with('0') {
+        readings.push(number.to_owned());
+    }
+    if let Some(plan) = plan {
         // North America calls through the operator by 01 abroad, and by 0 at home.
-        (Some(plan), Some(rest)) if plan.code == "1" && rest.starts_with('1') => {
-            readings.push(rest.replacen('1', "+", 1))
+        readings.extend(number.strip_prefix("01").filter(|_| plan.code == "1").map(str::to_owned));
+        readings.extend(plan.behind_international_prefixes(number).map(str::to_owned));
+        if number.starts_with('0') || plan.without_prefix(number).is_some() {
+            readings.push(plan.with_code(number));
         }
-        (Some(plan), Some(rest)) => readings.push(format!("+{}{rest}", plan.code)),
-        (_, None) if is_long => readings.push(format!("+{number}")),
-        _ => {}
+        readings.extend(with_surplus_digits(number, plan));
     }
     for rest in (1..=CODE_DIGITS_MAX).filter_map(|length| number.get(length..)) {
         if rest.starts_with('0') && rest.len() >= UNMARKED_DIGITS_MIN {
-            readings.extend(international_digits(rest, plan).map(|digits| format!("+{digits}")));
+            readings.extend(read(rest, plan).map(Reading::into_digits));
+        }
+        // Carrier selection codes begin with 0 or 1, and have at least three digits.
+        if let Some(plan) = plan
+            && number.starts_with(['0', '1'])
+            && number.len() - rest.len() >= 3
+        {
+            readings.extend(with_surplus_digits(rest, plan));
         }
     }
-    readings
+    readings.into_iter().map(|digits| format!("+{digits}")).collect()
 }
 
-/// International digits without the 0 of `+31 020…`, which many carriers ignore; `None` if they have none.
-pub(crate) fn without_trunk_zero(digits: &str) -> Option<String> {
-    (1..=3).find_map(|length| {
-        let (code, rest) = digits.split_at_checked(length)?;
-        let national = rest.strip_prefix('0')?;
-        let has_trunk_zero = calling_code(code).is_some() && !KEEP_THEIR_ZERO.contains(&code);
-        has_trunk_zero.then(|| format!("{code}{national}"))
+/// The longest valid number that an international one begins with, if it has surplus digits.
+pub(crate) fn without_surplus_digits(number: &str) -> Option<&str> {
+    let mut beginnings = (2..=number.len()).rev().filter_map(|length| number.get(..length));
+    beginnings
+        .find(|start| start.strip_prefix('+').is_some_and(is_valid_number))
+        .filter(|start| *start != number)
+}
+
+/// The longest valid national number that digits begin with, followed by their rest.
+fn with_surplus_digits(number: &str, plan: &NationalPlan) -> Option<String> {
+    (1..=number.len()).rev().find_map(|length| {
+        let (start, surplus) = number.split_at_checked(length)?;
+        Some(plan.read_national(start, Numbering::is_valid)? + surplus)
     })
 }
 
@@ -92,7 +116,5 @@ pub(crate) fn without_trunk_zero(digits: &str) -> Option<String> {
 const USUAL_PREFIXES: [&str; 3] = ["0011", "00", "011"];
 /// 3GPP TS 22.030, ISDN, and the North American vertical service codes.
 const CALLER_ID_CODES: [&str; 5] = ["#31#", "*31#", "*31*", "*67", "*82"];
-/// Fewer digits without a prefix are more likely a local number than an international one.
-const UNMARKED_DIGITS_MIN: usize = 10;
 /// The longest code before a number: North America selects a carrier by 101 and four digits.
 const CODE_DIGITS_MAX: usize = 7;

@@ -1,8 +1,11 @@
 //! Emergency numbers and service URNs (RFC 5031), and the gateways that carry them.
 
+use std::ops::Bound;
+
 use super::canonical::without_service_codes;
+use super::national::Service;
 use super::{DialPlan, NationalPlan, NumberKind, OUTSIDE_LINES};
-use crate::carriers::{Reach, Routed};
+use crate::carriers::{Prefixes, Reach, Routed};
 use crate::country::calling_code;
 use crate::dialled::Dialled;
 use crate::identity::{Caller, Received};
@@ -31,9 +34,12 @@ impl<'a> DialPlan<'a> {
         std::iter::once(written).chain(stripped).any(|written| match Dialled::read(written) {
             Dialled::Number { digits, .. } => {
                 let is_known = |digits: &str| {
-                    let national = resources.index.countries().flat_map(NationalPlan::emergency_numbers);
-                    find(listed(resources), digits).is_some()
-                        || find(national.chain(COMMON), digits).is_some()
+                    find(listed(resources).chain(UNIVERSAL), digits).is_some()
+                        || is_short_enough(digits)
+                            && NationalPlan::all().any(|plan| {
+                                find(plan.emergency_numbers(), digits).is_some()
+                                    && has_customers_in(resources, plan)
+                            })
                 };
                 is_known(&digits)
                     || digits.strip_prefix(OUTSIDE_LINES).is_some_and(is_known)
@@ -71,34 +77,33 @@ impl<'a> DialPlan<'a> {
             }
             Dialled::Service(urn) if listed(self.resources).any(|service| is_service(urn, service)) => urn,
             // If the list has numbers only, assume that the carriers accept numbers only.
-            Dialled::Service(urn) if is_service(urn, SOS) => self.general_number(),
+            Dialled::Service(urn) if is_service(urn, SOS) => self.service_number(service_of(urn)),
             Dialled::Service(_) | Dialled::Name(_) | Dialled::Nonsense => return None,
         };
         Some(number.to_owned())
     }
 
-    /// An emergency number that `[emergency]` does not list. As in a mobile phone, 112 and 911 always count, and the other
-    /// common numbers while nothing else is known (3GPP TS 22.101 §10.1.1).
+    /// An emergency number that `[emergency]` does not list: one of the trunk's country, or 112 or 911, which always count
+    /// (3GPP TS 22.101 §10.1.1). The customer's own extension comes first, unless its `country` is set and has the number.
     fn unlisted(self, digits: &str) -> Option<&'static str> {
-        if without_service_codes(digits).len() > WITH_CODE_MAX + "00".len() {
+        if !is_short_enough(digits) {
             return None;
         }
-        let country = self.country();
-        if let Some(number) = country.and_then(|plan| find(plan.emergency_numbers(), digits)) {
+        if let Some(number) = self.country().and_then(|plan| find(plan.emergency_numbers(), digits)) {
             return Some(number);
+        }
+        if self.has_extension(digits) {
+            return None;
         }
         if let Some((prefix, number)) = split_universal(digits)
             && self.is_own_code(prefix, number)
-            && !self.has_extension(digits)
         {
             return Some(number);
         }
-        let is_configured = country.is_some() || listed(self.resources).next().is_some();
-        let common = COMMON.into_iter().filter(|number| !is_configured || UNIVERSAL.contains(number));
-        let number = find(common, digits)?;
-        // With a country code before them, the others could be a short DID such as +4408.
-        let is_certain = UNIVERSAL.contains(&number) || number == without_service_codes(digits);
-        (is_certain && !self.has_extension(digits)).then_some(number)
+        // With a country code before it, a number of a guessed country could be a short DID such as +4415.
+        let is_dialled = |number: &&str| *number == without_service_codes(digits);
+        find(UNIVERSAL.into_iter(), digits)
+            .or_else(|| self.national_plan()?.emergency_numbers().find(is_dialled))
     }
 
     /// Whether these digits are the trunk's country code, and its PBX dials that before a number without a plus.
@@ -108,18 +113,24 @@ impl<'a> DialPlan<'a> {
         omits_plus && self.national_plan().is_some_and(|plan| plan.code == digits)
     }
 
-    /// The number that stands for `urn:service:sos`.
-    fn general_number(self) -> &'a str {
+    /// The number that stands for a service URN.
+    fn service_number(self, service: Service) -> &'a str {
         let first_listed = listed(self.resources).find(|number| !number.starts_with("urn:"));
-        if let (Some(number), None) = (first_listed, self.country()) {
-            return number;
-        }
-        match self.national_plan() {
-            Some(plan) if plan.code == "1" => "911",
-            Some(plan) => {
-                plan.emergency_numbers().min_by_key(|number| !UNIVERSAL.contains(number)).unwrap_or("112")
+        let Some(plan) = self.national_plan() else { return first_listed.unwrap_or("112") };
+        let number = plan.service_number(service);
+        // The country is only guessed, so the operator's list counts, unless its first number is another service's.
+        let is_another_service = |listed: &str| {
+            service != Service::General
+                && !UNIVERSAL.contains(&listed)
+                && plan.emergency_numbers().any(|own| own == listed)
+        };
+        match first_listed {
+            Some(listed)
+                if self.country().is_none() && !self.is_listed(number) && !is_another_service(listed) =>
+            {
+                listed
             }
-            None => "112",
+            _ => number,
         }
     }
 
@@ -134,7 +145,8 @@ impl<'a> DialPlan<'a> {
     pub fn emergency_caller(self, number: &str, received: &Received<'_>) -> Caller {
         let asserted = self.resources.caller_in_emergency(&self.trunk.identity, received);
         if self.is_listed(number) && !is_extension(&asserted.number) {
-            return asserted;
+            let number = self.canonical(&asserted.number).unwrap_or_else(|| asserted.number.clone());
+            return Caller { number, ..asserted };
         }
         let usual = self.resources.caller_from_trunk(self.trunk, received).unwrap_or_else(|_| Caller {
             number: self.resources.default_caller_id(self.trunk).into_owned(),
@@ -153,8 +165,8 @@ impl<'a> DialPlan<'a> {
         targets
     }
 
-    /// `[emergency]` alone decides for the numbers that it lists. For other numbers its gateways follow the tenant's own
-    /// and those with a prefix for the number, and precede the other gateways that the routes give.
+    /// `[emergency]` alone decides for the numbers that it lists. For other numbers, the routes and gateways that were made
+    /// for the number come first, whatever other prefixes match. A tenant's own gateways precede the shared ones.
     fn emergency_gateways(self, number: &str, routing: Routing<'_>) -> Vec<&'a Gateway> {
         let names = self.resources.emergency.iter().flat_map(|emergency| &emergency.gateways);
         let named: Vec<&Gateway> =
@@ -162,25 +174,67 @@ impl<'a> DialPlan<'a> {
         if self.is_listed(number) && !named.is_empty() {
             return named;
         }
-        let routed = Routed { call: routing.rated(number), country: self.country(), reach: Reach::Emergency };
-        let mut specific = Vec::new();
-        let mut general = Vec::new();
-        for carried in self.resources.carriers_of(self.trunk.tenant.as_ref(), routed, routing.draw) {
-            let is_for_number = !carried.prefix.is_empty() && number.starts_with(carried.prefix);
-            if is_for_number || carried.gateway.tenant.is_some() {
-                specific.push(&**carried.gateway);
-            } else {
-                general.push(&**carried.gateway);
-            }
-        }
-        let mut gateways = specific;
-        for gateway in named.into_iter().chain(general) {
+        let find = |tenant: Option<&Name>, prefixes: Prefixes| -> Vec<&'a Gateway> {
+            let routed = Routed {
+                call: routing.rated(number),
+                country: self.national_plan(),
+                reach: Reach::Emergency,
+                prefixes,
+            };
+            let carriers = self.resources.carriers_of(tenant, routed, routing.draw);
+            carriers.into_iter().map(|carried| &**carried.gateway).collect()
+        };
+        let tenant = self.trunk.tenant.as_ref();
+        let is_own = |gateway: &&Gateway| gateway.tenant.is_some();
+        let (own_specific, specific): (Vec<_>, Vec<_>) =
+            find(tenant, Prefixes::Dedicated).into_iter().partition(is_own);
+        let (own_general, general): (Vec<_>, Vec<_>) =
+            find(tenant, Prefixes::Short).into_iter().partition(is_own);
+        let mut gateways: Vec<&Gateway> = Vec::new();
+        for gateway in [own_specific, own_general, specific, named, general].concat() {
             if gateways.iter().all(|known| known.name != gateway.name) {
                 gateways.push(gateway);
             }
         }
-        gateways
+        // A carrier for a calling code that the number happens to begin with is better than none.
+        if gateways.is_empty() { find(tenant, Prefixes::All) } else { gateways }
     }
+}
+
+/// Whether digits without a plus stand for a service rather than for the start of international numbers: an emergency
+/// number of any country, or a North American code such as 211. Those that are only a calling code do not.
+pub(crate) fn is_service_number(digits: &str) -> bool {
+    if !(2..=4).contains(&digits.len()) || digits.starts_with(['0', '+']) {
+        return false;
+    }
+    let is_north_american = digits.len() == 3 && (digits.ends_with("11") || digits == "988");
+    is_north_american
+        || calling_code(digits).is_none()
+            && NationalPlan::all().any(|plan| plan.emergency_numbers().any(|number| number == digits))
+}
+
+/// Whether some trunk may have this plan: by `country`, by its default caller ID or by its numbers.
+fn has_customers_in(resources: &Resources, plan: &NationalPlan) -> bool {
+    let code = format!("+{}", plan.code);
+    let from_code = (Bound::Included(code.as_str()), Bound::Unbounded);
+    resources.index.countries().any(|known| known == plan)
+        || resources
+            .numbers
+            .range::<_, str>(from_code)
+            .next()
+            .is_some_and(|(e164, _)| e164.starts_with(&code))
+}
+
+/// Whether digits can be an emergency number, with an international prefix and a country code.
+fn is_short_enough(digits: &str) -> bool {
+    without_service_codes(digits).len() <= WITH_CODE_MAX + "00".len()
+}
+
+/// The service that a URN below `urn:service:sos` names.
+fn service_of(urn: &str) -> Service {
+    let services = [("police", Service::Police), ("fire", Service::Fire), ("ambulance", Service::Ambulance)];
+    let name = urn.split('.').nth(1).unwrap_or_default();
+    services.into_iter().find(|(known, _)| *known == name).map_or(Service::General, |(_, service)| service)
 }
 
 fn listed(resources: &Resources) -> impl Iterator<Item = &str> {

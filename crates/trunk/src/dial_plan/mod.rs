@@ -2,8 +2,11 @@
 
 mod called;
 mod canonical;
+mod digit_pattern;
 mod emergency;
 mod national;
+mod numbering;
+mod sent;
 
 use crate::dialled::Dialled;
 use crate::number::is_extension;
@@ -11,10 +14,15 @@ use crate::reject::Reject;
 use crate::resource::Trunk;
 use crate::resources::Resources;
 use crate::routing::number_called;
+use crate::settings::NumberFormat;
 
 pub use called::{Called, NumberKind};
-pub(crate) use canonical::without_trunk_zero;
-pub use national::NationalPlan;
+pub(crate) use canonical::without_surplus_digits;
+pub(crate) use emergency::is_service_number;
+use national::Reading;
+pub use national::{NationalPlan, without_trunk_zero};
+use numbering::Numbering;
+pub use numbering::{calling_code_of, is_valid_number};
 
 /// Reads the numbers that one trunk dials.
 #[derive(Clone, Copy, Debug)]
@@ -71,8 +79,8 @@ impl<'a> DialPlan<'a> {
         self.country().or_else(of_caller_id).or_else(of_number)
     }
 
-    /// The `country` of the trunk or its tenant. Short numbers are never guessed from the caller ID, since they may be
-    /// extensions.
+    /// The `country` of the trunk or its tenant. Short numbers other than emergency numbers are never guessed from the
+    /// caller ID, since they may be extensions.
     fn country(self) -> Option<&'static NationalPlan> {
         let of_tenant = || self.resources.tenants.get(self.trunk.tenant.as_ref()?)?.country.as_deref();
         NationalPlan::of(self.trunk.country.as_deref().or_else(of_tenant)?)
@@ -120,22 +128,64 @@ impl<'a> DialPlan<'a> {
     }
 
     fn ordinary(self, number: String) -> Called {
-        if is_extension(&number) {
+        let digits = canonical::without_service_codes(&number);
+        if is_extension(digits.trim_start_matches('+')) && self.is_foreign_extension(digits) {
+            return Called { is_foreign_extension: true, ..Called::new(number, None, NumberKind::Extension) };
+        }
+        if number.starts_with('+') || digits.starts_with('+') {
+            let canonical = self.canonical(&number);
+            let kind = if canonical.is_none() && is_extension(&number) {
+                NumberKind::Extension
+            } else {
+                NumberKind::Public
+            };
+            return Called::new(number, canonical, kind);
+        }
+        let plan = self.national_plan();
+        let reading = if is_extension(digits) {
+            self.read_short_national(digits)
+        } else {
+            canonical::read(digits, plan)
+        };
+        if reading.is_none() && is_extension(&number) {
             return Called::new(number, None, NumberKind::Extension);
         }
-        let canonical = self.canonical(&number);
-        let mut called = Called::new(number, canonical, NumberKind::Public);
-        if called.number.starts_with('+') {
-            return called;
-        }
-        match &called.canonical {
-            Some(canonical) => {
-                let national = self.country().and_then(|plan| plan.read_national(&called.number));
-                called.is_national = national.as_deref() == canonical.strip_prefix('+');
+        let is_certain = reading.as_ref().is_some_and(|reading| {
+            is_valid_number(reading.digits())
+                || matches!(reading, Reading::International(_)) && digits.starts_with("00")
+        });
+        let suspected = match (&reading, plan) {
+            _ if !is_certain => canonical::suspected(digits, plan),
+            // It may also be a national number with one digit too many.
+            (Some(Reading::Unmarked(_)), Some(plan))
+                if self.trunk.identity.number_format == NumberFormat::Any =>
+            {
+                let national = digits
+                    .get(..digits.len() - 1)
+                    .and_then(|start| plan.read_national(start, Numbering::is_valid));
+                Vec::from_iter(national.map(|national| format!("+{national}")))
             }
-            None => called.suspected = canonical::suspected(&called.number, self.national_plan()),
+            _ => Vec::new(),
+        };
+        let is_national = matches!(reading, Some(Reading::National(_))) && self.country().is_some();
+        Called {
+            suspected,
+            is_national,
+            ..Called::new(number, reading.map(canonical::with_plus), NumberKind::Public)
         }
-        called
+    }
+
+    /// A whole national number of the trunk's `country` that is as short as an extension, as all are in Greenland.
+    fn read_short_national(self, digits: &str) -> Option<Reading> {
+        let plan = self.country().filter(|_| !self.has_extension(digits))?;
+        plan.read_national(digits, Numbering::is_valid).map(Reading::National)
+    }
+
+    /// Whether a short number is an extension of another tenant. Those of trunks without a tenant are the provider's.
+    fn is_foreign_extension(self, digits: &str) -> bool {
+        let owner = self.resources.number(digits).and_then(|number| self.resources.trunk_of(number));
+        owner.is_some_and(|owner| owner.tenant.is_some() && owner.tenant != self.trunk.tenant)
+            && self.read_short_national(digits).is_none()
     }
 
     /// Whether the trunk's own customer has a short number. Another customer's does not count.

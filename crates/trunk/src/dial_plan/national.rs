@@ -1,10 +1,12 @@
-//! The national numbering plans: dialling prefixes and short numbers. `build.rs` generates the table.
+//! The national numbering plans: how numbers are dialled, and the short numbers. `build.rs` generates the table.
 
-use crate::country::{countries, has_area_code, has_possible_length};
+use super::digit_pattern::DigitPattern::{self, Any, Capture, Digit, End, Literal, Repeat, Sequence};
+use super::numbering::{Numbering, is_valid_number};
+use crate::country::{countries, has_possible_length};
 use crate::number::is_extension;
 
 /// How numbers are dialled in one country.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct NationalPlan {
     /// The ISO 3166 code.
     pub country: &'static str,
@@ -13,21 +15,56 @@ pub struct NationalPlan {
     /// Whether it is the largest of the countries that share its calling code.
     is_main: bool,
     /// Longest first.
-    pub(super) international_prefixes: &'static [&'static str],
-    pub(super) national_prefix: Option<&'static str>,
-    /// Whether a national number can be dialled without that prefix.
-    is_prefix_optional: bool,
+    international_prefixes: &'static [&'static str],
+    /// The usual prefix of a national number, such as 0.
+    pub national_prefix: Option<&'static str>,
+    /// All that may stand before a national number, with carrier selection codes. What it captures belongs to the number.
+    prefixes: DigitPattern,
+    /// The digits that precede such a captured part.
+    inserted: &'static str,
     /// Numbers, separated by spaces.
     emergency: &'static str,
+    /// The number of each [`Service`], or nothing.
+    services: [&'static str; 4],
     /// Numbers and ranges such as `116000-116999`, separated by spaces.
     toll_free: &'static str,
     other_short: &'static str,
+}
+
+/// An emergency service (RFC 5031 §4.2).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Service {
+    General,
+    Police,
+    Fire,
+    Ambulance,
+}
+
+/// The international digits of a dialled number, by the way in which it was dialled.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Reading {
+    /// Behind an international prefix.
+    International(String),
+    National(String),
+    /// With its calling code, and no prefix.
+    Unmarked(String),
 }
 
 impl NationalPlan {
     /// The plan of a country, by its ISO 3166 code.
     pub fn of(country: &str) -> Option<&'static NationalPlan> {
         PLANS.get(PLANS.binary_search_by(|plan| plan.country.cmp(country)).ok()?)
+    }
+
+    /// The plan of the largest country that has a calling code.
+    pub fn of_code(code: &str) -> Option<&'static NationalPlan> {
+        let plans = countries(code).iter().filter_map(|country| NationalPlan::of(country));
+        plans.filter(|plan| plan.code == code).max_by_key(|plan| plan.is_main)
+    }
+
+    /// The plans of all countries.
+    pub fn all() -> impl Iterator<Item = &'static NationalPlan> {
+        PLANS.iter()
     }
 
     /// The plan of the country that an international number is in.
@@ -42,6 +79,19 @@ impl NationalPlan {
         self.emergency.split_ascii_whitespace()
     }
 
+    /// The number of an emergency service. One without a number of its own has the general one.
+    pub(super) fn service_number(&self, service: Service) -> &'static str {
+        let own = [service, Service::General].map(|service| self.services[service as usize]);
+        let universal =
+            ["112", "911"].into_iter().find(|number| self.emergency_numbers().any(|own| own == *number));
+        own.into_iter()
+            .find(|number| !number.is_empty())
+            .or(if self.code == "1" { Some("911") } else { universal })
+            .or_else(|| self.services.into_iter().find(|number| !number.is_empty()))
+            .or_else(|| self.emergency_numbers().next())
+            .unwrap_or("112")
+    }
+
     /// Whether a short number is free of charge, such as a helpline.
     pub(super) fn is_toll_free(&self, digits: &str) -> bool {
         is_in(self.toll_free, digits)
@@ -52,50 +102,147 @@ impl NationalPlan {
         self.is_toll_free(digits) || is_in(self.other_short, digits)
     }
 
-    /// The international digits of a whole national number.
-    pub(super) fn read_national(&self, digits: &str) -> Option<String> {
-        // German numbers have almost any length, and 010 begins the code of a carrier.
-        if self.code == "49" && digits.starts_with("010") {
-            return None;
+    /// The international digits of a number in a list or a `phone-context`. Unlike a dialled one, it may lack its national
+    /// prefix.
+    pub fn read_written(&self, digits: &str) -> Option<String> {
+        let whole = format!("{}{digits}", self.code);
+        match self.read(digits) {
+            Some(reading) if is_valid_number(reading.digits()) => Some(reading.into_digits()),
+            _ if is_valid_number(&whole) => Some(whole),
+            reading => reading.map(Reading::into_digits),
         }
-        let complete = |national: &str| {
-            let number = format!("{}{national}", self.code_of(national));
-            has_possible_length(&number, false).then_some(number)
-        };
-        if let Some(number) = self.national_prefix.and_then(|prefix| complete(digits.strip_prefix(prefix)?)) {
-            return Some(number);
-        }
-        // Australia's 1300 and 1800 numbers have no prefix.
-        let is_service = self.code == "61" && digits.starts_with('1');
-        if !self.is_prefix_optional && !is_service {
-            return None;
-        }
-        let number = complete(digits)?;
-        // The same digits may be an international number without its plus.
-        let is_unlikely = if self.code == "1" {
-            !has_area_code(&number)
-        } else {
-            digits.starts_with(self.code) && digits.len() > 10
-        };
-        if is_unlikely && has_possible_length(digits, false) {
-            return None;
-        }
-        Some(number)
     }
 
-    /// The calling code of a national number. France and its overseas departments have one plan and several codes.
-    fn code_of(&self, national: &str) -> &'static str {
-        if !["33", "262", "590", "594", "596"].contains(&self.code) {
-            return self.code;
+    /// The international digits of a national number or of its beginning, whether or not it exists.
+    pub fn with_code(&self, digits: &str) -> String {
+        let national = self.national_prefix.and_then(|prefix| digits.strip_prefix(prefix));
+        // In Russia 8 is the prefix, and also the first digit of numbers.
+        let national = national.filter(|_| digits.starts_with('0') || !self.has_valid(digits));
+        let national = match (national, digits.strip_prefix('0')) {
+            (Some(national), _) => national,
+            (None, Some(national)) if !self.has_first_digits("0") => national,
+            (None, _) => digits,
+        };
+        format!("{}{national}", self.code)
+    }
+
+    /// Reads a whole number as the country's networks do. A valid number comes before one that is only possible.
+    pub(super) fn read(&self, digits: &str) -> Option<Reading> {
+        if let Some(abroad) =
+            self.behind_international_prefixes(digits).find(|abroad| is_valid_number(abroad))
+        {
+            return Some(Reading::International(abroad.to_owned()));
         }
-        match national.get(..3) {
-            Some("262" | "263" | "269" | "639" | "692" | "693") => "262",
-            Some("590" | "690" | "691") => "590",
-            Some("594" | "694") => "594",
-            Some("596" | "696" | "697") => "596",
-            _ => "33",
+        // In Luxembourg the same digits can be a long national number.
+        if digits.starts_with(self.code) && digits.len() > 10 && is_valid_number(digits) {
+            return Some(Reading::Unmarked(digits.to_owned()));
+        }
+        if let Some(number) = self.read_national(digits, Numbering::is_valid) {
+            return Some(Reading::National(number));
+        }
+        if let Some(abroad) =
+            self.behind_international_prefixes(digits).find(|abroad| has_possible_length(abroad, true))
+        {
+            return Some(Reading::International(abroad.to_owned()));
+        }
+        let has_own_code = digits.starts_with(self.code) && has_possible_length(digits, false);
+        let national = self.read_national(digits, Numbering::is_possible);
+        // In North America the calling code is also the national prefix.
+        let is_unmarked = self.code != "1" && has_own_code && digits.len() > 10
+            || !digits.starts_with(self.code)
+                && digits.len() >= UNMARKED_DIGITS_MIN
+                && is_valid_number(digits);
+        match national {
+            _ if is_unmarked => Some(Reading::Unmarked(digits.to_owned())),
+            Some(number) => Some(Reading::National(number)),
+            None => None,
         }
     }
+
+    /// What follows each of the country's international prefixes that a number has, the longest prefix first.
+    pub(super) fn behind_international_prefixes<'d>(
+        &self,
+        digits: &'d str,
+    ) -> impl Iterator<Item = &'d str> + use<'d> {
+        self.international_prefixes.iter().filter_map(|prefix| behind(prefix, digits))
+    }
+
+    /// The international digits of a national number that passes a test.
+    pub(super) fn read_national(&self, digits: &str, exists: fn(&Numbering, &str) -> bool) -> Option<String> {
+        let own = Numbering::of(self.code)?;
+        let complete = |national: &str| {
+            let overseas = FRENCH_CODES.iter().filter(|_| FRENCH_CODES.contains(&self.code));
+            let mut others =
+                overseas.filter_map(|code| Numbering::of(code)).filter(|other| other.is_valid(national));
+            let numbering = if own.is_valid(national) { own } else { others.next().unwrap_or(own) };
+            exists(numbering, national).then(|| format!("{}{national}", numbering.code))
+        };
+        if let Some(number) = self.without_prefix(digits).and_then(|national| complete(&national)) {
+            return Some(number);
+        }
+        // Without its prefix, a number that needs one is a local number.
+        let needs_prefix = match self.national_prefix {
+            Some(_) if self.code != "1" => own.needs_prefix(digits).unwrap_or_else(|| !own.is_valid(digits)),
+            _ => false,
+        };
+        if needs_prefix { None } else { complete(digits) }
+    }
+
+    /// Whether a valid number begins as this national one does.
+    pub(super) fn has_first_digits(&self, national: &str) -> bool {
+        Numbering::of(self.code).is_some_and(|numbering| numbering.has_first_digits(national))
+    }
+
+    fn has_valid(&self, national: &str) -> bool {
+        Numbering::of(self.code).is_some_and(|numbering| numbering.is_valid(national))
+    }
+
+    /// A number without its national prefix and carrier selection code; `None` if it has neither.
+    pub(super) fn without_prefix(&self, digits: &str) -> Option<String> {
+        let found = self.prefixes.find_at_start(digits.as_bytes()).filter(|found| found.end > 0)?;
+        let rest = digits.get(found.end..)?;
+        Some(match found.captured {
+            Some(captured) => format!("{}{}{rest}", self.inserted, digits.get(captured)?),
+            None => rest.to_owned(),
+        })
+    }
+}
+
+impl PartialEq for NationalPlan {
+    fn eq(&self, other: &NationalPlan) -> bool {
+        self.country == other.country
+    }
+}
+
+impl Eq for NationalPlan {}
+
+impl Reading {
+    pub fn digits(&self) -> &str {
+        let (Reading::International(digits) | Reading::National(digits) | Reading::Unmarked(digits)) = self;
+        digits
+    }
+
+    pub fn into_digits(self) -> String {
+        let (Reading::International(digits) | Reading::National(digits) | Reading::Unmarked(digits)) = self;
+        digits
+    }
+}
+
+/// International digits without the 0 of `+31 020…`, which many carriers ignore; `None` if they have none. In some
+/// countries, such as Italy, a 0 begins the number itself.
+pub fn without_trunk_zero(digits: &str) -> Option<String> {
+    let (numbering, national) = Numbering::split(digits)?;
+    let rest = national.strip_prefix('0')?;
+    let prefix =
+        NationalPlan::of_code(numbering.code)?.national_prefix.filter(|prefix| prefix.starts_with('0'));
+    let is_kept = numbering.has_first_digits(if prefix.is_some() { national } else { "0" });
+    let rest = prefix.and_then(|prefix| national.strip_prefix(prefix)).unwrap_or(rest);
+    (!is_kept).then(|| format!("{}{}", numbering.code, rest.trim_start_matches('0')))
+}
+
+/// The digits behind an international prefix. No calling code begins with 0.
+pub(super) fn behind<'d>(prefix: &str, digits: &'d str) -> Option<&'d str> {
+    digits.strip_prefix(prefix).filter(|rest| rest.starts_with(|c| matches!(c, '1'..='9')))
 }
 
 fn is_in(ranges: &str, digits: &str) -> bool {
@@ -105,6 +252,11 @@ fn is_in(ranges: &str, digits: &str) -> bool {
     };
     digits.bytes().all(|byte| byte.is_ascii_digit()) && ranges.split_ascii_whitespace().any(contains)
 }
+
+/// Fewer digits without a prefix are more likely a local number than an international one.
+pub(super) const UNMARKED_DIGITS_MIN: usize = 10;
+/// France and its overseas departments call each other by national numbers, which the metadata does not say.
+const FRENCH_CODES: [&str; 5] = ["33", "262", "590", "594", "596"];
 
 /// In the order of their ISO codes.
 static PLANS: &[NationalPlan] = include!(concat!(env!("OUT_DIR"), "/plans.rs"));

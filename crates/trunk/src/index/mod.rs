@@ -75,7 +75,7 @@ impl Index {
         self.targets.change(resource, true);
         self.suspended.add(resource);
         if let Some(country) = country_of(resource) {
-            *self.countries.entry(country.clone()).or_default() += 1;
+            *self.countries.entry(country.to_owned()).or_default() += 1;
         }
         self.probes.add(resource, parties.trunks);
         if let Some(candidate) = parties.candidate(resource) {
@@ -109,7 +109,7 @@ impl Index {
         if let Some(country) = country_of(resource)
             && let Some(count @ 2..) = self.countries.remove(country)
         {
-            self.countries.insert(country.clone(), count - 1);
+            self.countries.insert(country.to_owned(), count - 1);
         }
         self.probes.remove(resource, parties.trunks);
         if let Some(candidate) = parties.candidate(resource) {
@@ -133,7 +133,7 @@ impl Index {
         }
     }
 
-    /// The plans of the countries that trunks and tenants name.
+    /// The plans of the countries that trunks and tenants name, or that the caller IDs of trunks are in.
     pub(crate) fn countries(&self) -> impl Iterator<Item = &'static NationalPlan> {
         self.countries.keys().filter_map(|country| NationalPlan::of(country))
     }
@@ -189,10 +189,13 @@ impl Index {
     }
 }
 
-fn country_of(resource: &Resource) -> Option<&String> {
+fn country_of(resource: &Resource) -> Option<&str> {
     match resource {
-        Resource::Trunk(trunk) => trunk.country.as_ref(),
-        Resource::Tenant(tenant) => tenant.country.as_ref(),
+        Resource::Trunk(trunk) => trunk.country.as_deref().or_else(|| {
+            let caller_id = trunk.default_caller_id.as_ref().or(trunk.caller_ids.first())?;
+            Some(NationalPlan::of_number(&trunk.identity.number(caller_id))?.country)
+        }),
+        Resource::Tenant(tenant) => tenant.country.as_deref(),
         _ => None,
     }
 }

@@ -43,10 +43,11 @@ fn a_destination_is_blocked_in_every_form_and_on_every_leg_but_an_emergency_call
         "*21*0088212345678#",
         "+3109001234",
         "+37190012345",
+        "+371900123456",
     ] {
         assert_eq!(rule(&all, "b", called), "blocklist.destinations", "{called}");
     }
-    for called in ["+88312345678", "+371900123456", "+3719001234", "112", "+31207770000"] {
+    for called in ["+88312345678", "+37190012346", "+3719001234", "112", "+31207770000"] {
         assert_eq!(rule(&all, "b", called), "", "{called}");
     }
     assert_eq!(rule(&all, "b", "+31305550101"), "delivery.targets", "a forward");

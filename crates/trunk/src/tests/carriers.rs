@@ -151,6 +151,7 @@ fn a_carriers_price_is_what_its_tariff_says() {
         let carried = carriers(&resources, None, called, 1);
         assert_eq!(carried[0].price.map(|it| it.to_string()).as_deref(), expected, "{called}");
         let call = crate::Rated {
+            matching: crate::Matching::ByForm,
             direction: crate::Direction::Out,
             to: called,
             canonical: None,

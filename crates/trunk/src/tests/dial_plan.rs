@@ -3,8 +3,8 @@
 use crate::fixture::{gateway, name, number, spec, trunk};
 use crate::settings::NumberFormat;
 use crate::{
-    DialPlan, Emergency, Given, ListChange, ListId, ListKind, Party, Pattern, Plan, Rate, Rating, Received,
-    Reject, Resource, Resources, Routing, Tariff, Tenant, Trunk, UnitPrice,
+    DialPlan, Emergency, Given, ListChange, ListId, ListKind, Matching, Party, Pattern, Plan, Rate, Rating,
+    Received, Reject, Resource, Resources, Route, Routing, Tariff, Tenant, Trunk, UnitPrice,
 };
 
 /// A trunk `pbx` with a Dutch number, and a carrier for all numbers.
@@ -83,10 +83,15 @@ fn each_way_of_dialling_gives_one_canonical_number() {
         ("IT", "+390612345678", "0612345678 00390612345678"),
         ("IT", "+393931234567", "3931234567 393931234567"),
         ("IN", "+919876543210", "9876543210 09876543210 919876543210"),
+        ("AR", "+5491123456789", "0111523456789"),
+        ("HU", "+36201234567", "06201234567 +3606201234567"),
+        ("IE", "+3531520123456", "1520123456"),
+        ("FI", "+5352345678", "9905352345678"),
+        ("GL", "+299321000", "321000"),
+        ("BF", "+22607123456", "07123456 0022607123456"),
         // Without a country, an area code or enough digits, a number stays as it is.
         ("", "0612345678", "0612345678"),
         ("US", "5550100", "5550100"),
-        ("AR", "0111523456789", "0111523456789"),
         ("DE", "4912345", "4912345"),
         ("NL", "3120", "3120"),
         ("NL", "*21*0612345678#", "*21*0612345678#"),
@@ -132,9 +137,12 @@ fn rules_routes_and_rates_see_the_canonical_number_and_the_carrier_the_dialled_o
 }
 
 #[test]
-fn a_prefix_in_dialled_form_still_counts_unless_a_canonical_one_is_more_specific() {
-    let more =
-        vec![tariff(&["00", "06", "+31"], &["+53"]), carrier("dialled", &["06"]), carrier("nl", &["+31"])];
+fn a_prefix_in_dialled_form_comes_first_and_a_block_of_either_form_holds() {
+    let more = vec![
+        tariff(&["00", "06", "+31", "+3161"], &["+53"]),
+        carrier("dialled", &["0"]),
+        carrier("nl", &["+316"]),
+    ];
     let resources = resources(|pbx| pbx.tariff = Some(name("t")), more);
     let rate = |written: &str| {
         let called = DialPlan::new(&resources, &resources.trunks["pbx"]).target(written);
@@ -158,7 +166,7 @@ fn emergency_numbers_need_no_configuration_and_pass_every_rule() {
     let plain = resources(strict, vec![]);
     for (called, expected) in [
         ("911", "!911@any"),
-        ("999", "!999@any"),
+        ("999", "refused"),
         ("*67911", "!911@any"),
         ("0031112", "!112@any"),
         ("urn:service:sos", "!112@any"),
@@ -266,6 +274,8 @@ fn an_uncertain_reading_refuses_a_call_but_never_prices_it() {
         ("DE", "01033005352345678", "010330033142345678"),
         ("GB", "141005352345678", "1410031612345678"),
         ("US", "10102880115352345678", "101028801131612345678"),
+        ("US", "101028818765551234", "101028812025550100"),
+        ("ES", "8031234561", "9123456781"),
     ] {
         let resources = resources(
             |pbx| {
@@ -273,7 +283,7 @@ fn an_uncertain_reading_refuses_a_call_but_never_prices_it() {
                 pbx.tariff = Some(name("t"));
                 pbx.refuse_unrated = true;
             },
-            vec![tariff(&["+1", "+31", "+44", "+49"], &["+53", "+31900"])],
+            vec![tariff(&["+1", "+31", "+44", "+49"], &["+53", "+31900", "+1876", "+34803"])],
         );
         assert!(matches!(plan(&resources, blocked), Err(Reject::RateBlocked { .. })), "{blocked}");
         assert!(matches!(plan(&resources, other), Err(Reject::NoRate { .. })), "{other}");
@@ -377,5 +387,179 @@ fn fl20_a_fallout_number_in_national_form_reaches_the_queue_unchanged() {
     for (dialled, user) in [("0201234567", "0201234567"), ("0031201234567", "+31201234567")] {
         let route = route(&resources, dialled);
         assert!(route.starts_with(&format!("{user}@")), "{dialled}: {route}");
+    }
+}
+
+fn with_country(country: &str, more: Vec<Resource>) -> Resources {
+    resources(|pbx| pbx.country = Some(country.into()), more)
+}
+
+#[test]
+fn without_a_country_the_trunks_own_numbers_decide_which_emergency_numbers_it_has() {
+    for (own, emergency, other) in
+        [("+358912345678", "112", "118"), ("+442079460000", "999", "110"), ("+81312345678", "118", "999")]
+    {
+        let by_caller_id =
+            resources(|pbx| (pbx.suspended, pbx.default_caller_id) = (true, Some(own.into())), vec![]);
+        let mut by_number = Resources::default();
+        let pbx = Trunk { suspended: true, ..trunk("pbx", "10.0.0.0/8") };
+        by_number
+            .apply(vec![
+                Resource::Trunk(Box::new(pbx)),
+                Resource::Number(number(own, "pbx")),
+                carrier("any", &[]),
+            ])
+            .unwrap();
+        for resources in [by_caller_id, by_number] {
+            assert_eq!(route(&resources, emergency), format!("!{emergency}@any"));
+            assert_eq!(route(&resources, other), "refused", "{other} from {own}");
+            assert!(
+                DialPlan::may_be_emergency(&resources, emergency)
+                    && !DialPlan::may_be_emergency(&resources, other)
+            );
+        }
+    }
+}
+
+#[test]
+fn a_service_urn_becomes_the_number_of_that_service() {
+    for (country, service, expected) in [
+        ("JP", "sos.ambulance", "119"),
+        ("JP", "sos.police", "110"),
+        ("SG", "sos", "999"),
+        ("SG", "sos.fire", "995"),
+        ("AU", "sos", "000"),
+        ("KR", "sos.ambulance", "119"),
+        ("NL", "sos.fire", "112"),
+        ("US", "sos.poison", "911"),
+    ] {
+        let called = format!("urn:service:{service}");
+        assert_eq!(
+            route(&with_country(country, vec![]), &called),
+            format!("!{expected}@any"),
+            "{country} {service}"
+        );
+    }
+    let japanese = |pbx: &mut Trunk| pbx.default_caller_id = Some("+81312345678".into());
+    let police_only = resources(japanese, vec![emergency("110", "any")]);
+    assert_eq!(route(&police_only, "urn:service:sos.ambulance"), "!119@any");
+}
+
+#[test]
+fn each_countrys_services_have_emergency_numbers() {
+    for plan in crate::NationalPlan::all() {
+        let resources = with_country(plan.country, vec![]);
+        for service in ["sos", "sos.police", "sos.fire", "sos.ambulance"] {
+            let number = self::plan(&resources, &format!("urn:service:{service}")).unwrap().called;
+            assert_eq!(route(&resources, &number), format!("!{number}@any"), "{} {service}", plan.country);
+        }
+    }
+}
+
+#[test]
+fn an_emergency_number_takes_the_gateway_that_was_made_for_it() {
+    let route_to = |gateway: &str, prefixes: &[&str]| {
+        let prefixes = prefixes.iter().map(|prefix| (*prefix).to_owned()).collect();
+        Resource::Route(Route {
+            name: name("r"),
+            gateways: vec![name(gateway)],
+            prefixes,
+            ..Route::default()
+        })
+    };
+    let named = Resource::Emergency(Emergency { numbers: vec![], gateways: vec![name("named")] });
+    for (more, expected) in [
+        (vec![carrier("e911", &["911"]), route_to("any", &[])], "!911@e911 911@any"),
+        (vec![carrier("e911", &["911"]), route_to("any", &["+1"])], "!911@e911 911@any"),
+        (vec![carrier("e911", &["+999"]), route_to("e911", &["911"])], "!911@e911"),
+        (vec![carrier("india", &["91"]), carrier("named", &["933"]), named], "!911@named 911@any"),
+    ] {
+        assert_eq!(route(&with_country("US", more), "911"), expected);
+    }
+    let resources = with_country("US", vec![carrier("e911", &["911"]), carrier("iran", &["98"])]);
+    assert_eq!(
+        ["911123456789", "988"].map(|called| route(&resources, called)),
+        ["911123456789@any", "988@any"]
+    );
+}
+
+#[test]
+fn a_rate_for_a_short_number_prices_no_long_one_nor_the_reverse() {
+    let price = |prefixes: &[&str], called: &str, matching| {
+        let Resource::Tariff(tariff) = tariff(prefixes, &[]) else { unreachable!() };
+        let call = crate::Rated { matching, ..Routing::drawn(1).rated(called) };
+        let [whole, pinned] = [&tariff, &tariff.excerpt(called, None, matching)]
+            .map(|tariff| tariff.price(call).unwrap().destination);
+        assert_eq!(whole, pinned);
+        whole.unwrap_or_default()
+    };
+    assert_eq!(price(&["+1", "211"], "+211912345678", Matching::ByForm), "");
+    assert_eq!(price(&["+1", "211"], "211", Matching::ByForm), "211");
+    assert_eq!(price(&["1", "211"], "+211912345678", Matching::ByForm), "211", "no prefix has a plus");
+    assert_eq!(price(&["1", "41"], "411", Matching::ByForm), "");
+    assert_eq!(price(&["+1", "211"], "+211912345678", Matching::Specific), "211", "as release 0.4 has it");
+}
+
+#[test]
+fn a_branch_presents_its_own_number_in_any_form() {
+    let resources = with_country("US", vec![Resource::Number(number("+13125550111", "pbx"))]);
+    for user in ["+13125550111", "3125550111", "13125550111"] {
+        let from = Given { user, display: None };
+        let received =
+            Received { pai: None, rpid: None, preferred: [None; 2], from, to_user: "911", privacy: None };
+        let pbx = &resources.trunks["pbx"];
+        assert_eq!(DialPlan::new(&resources, pbx).emergency_caller("911", &received).number, "+13125550111");
+        assert_eq!(resources.caller_from_trunk(pbx, &received).unwrap().number, "+13125550111");
+    }
+}
+
+#[test]
+fn a_tenant_does_not_reach_another_tenants_extension() {
+    let tenant = |tenant: &str| Resource::Tenant(Tenant { name: name(tenant), ..Tenant::default() });
+    for (owner, is_reached) in [(Some("acme"), true), (None, true), (Some("rival"), false)] {
+        let other = Trunk { tenant: owner.map(name), ..trunk("other", "172.16.0.0/12") };
+        let more = vec![
+            tenant("acme"),
+            tenant("rival"),
+            Resource::Trunk(Box::new(other)),
+            Resource::Number(number("+204", "other")),
+        ];
+        let resources = resources(|pbx| pbx.tenant = Some(name("acme")), more);
+        for called in ["204", "+204"] {
+            assert_eq!(
+                route(&resources, called),
+                if is_reached { "+204@127.0.0.2:5080" } else { "refused" },
+                "{owner:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_carrier_gets_a_form_that_it_reads_as_the_checked_number() {
+    let dutch = [("+31", "0"), ("+", "00")];
+    for (country, prefixes, dialled, expected) in [
+        ("NL", &dutch[..], "+3105352345678", "05352345678"),
+        ("NL", &dutch, "+31005352345678", "05352345678"),
+        ("NL", &dutch, "0612345678", "0612345678"),
+        ("NL", &dutch, "0031612345678", "0031612345678"),
+        ("NL", &dutch, "#31#+31612345678", "%2331%23+31612345678"),
+        ("DE", &dutch, "0301234567", "0049301234567"),
+        ("DE", &dutch, "*31#0301234567", "*31%230049301234567"),
+        ("DE", &dutch, "01033301234567", "refused"),
+        ("DE", &[("+49", "0"), ("+", "00")], "+491033005352345678", "refused"),
+        ("DE", &[("0", "+31")], "0301234567", "+49301234567"),
+        ("US", &[("+1", ""), ("+", "011")], "+10115352345678", "refused"),
+        ("US", &[("+1", ""), ("+", "011")], "5550100", "5550100"),
+        ("US", &[("+", "")], "2025550100", "12025550100"),
+        ("US", &[("+", "")], "5550100", "refused"),
+        ("US", &[], "2025550100", "2025550100"),
+    ] {
+        let mut gateway = gateway("any", "sip:any.example.net", &[]);
+        gateway.settings.identity.sent_prefixes =
+            prefixes.iter().map(|(from, to)| ((*from).into(), (*to).into())).collect();
+        let mut resources = with_country(country, vec![]);
+        resources.apply(vec![Resource::Gateway(Box::new(gateway))]).unwrap();
+        assert_eq!(route(&resources, dialled).trim_end_matches("@any"), expected, "{dialled} in {country}");
     }
 }

@@ -4,6 +4,7 @@ mod access;
 mod blocklists;
 mod carriers;
 mod dial_plan;
+mod example_numbers;
 mod identity;
 mod index;
 mod number_blocks;
