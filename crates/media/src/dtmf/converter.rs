@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use env::{DigitsAs, Law};
 
 use crate::dtmf::reports::Omitted;
+use crate::dtmf::segments::Segments;
 use crate::dtmf::tones::{ToneDetector, tone};
 use crate::packet::{RtpHeader, header_length};
 use codec::{decode, encode};
@@ -77,6 +78,7 @@ struct Slot {
 struct OutgoingEvent {
     timestamp: u32,
     duration: u32,
+    segments: Segments,
     ends: u8,
 }
 
@@ -238,7 +240,7 @@ impl Converter {
         let samples = |ticks: u16| u32::from(ticks) * 8_000 / clock_rate(self.from);
         let grown = samples(duration) - samples(before);
         let goes_on = self.event.is_some_and(|last| {
-            // A key that is held for eight seconds is sent as several events (§2.5.1.3).
+            // A key that is held for long is sent as several segments (§2.5.1.3).
             !last.is_over && last.timestamp.wrapping_add(last.duration.into()) == header.timestamp
         });
         let had_ended = known.is_some_and(|known| known.is_over);
@@ -324,21 +326,28 @@ impl Converter {
         let Some(press) = self.presses.front().copied() else { return Action::Pass };
         let is_first = self.outgoing.is_none();
         let timestamp = press.began.unwrap_or(slot.at);
-        let mut outgoing = self.outgoing.unwrap_or(OutgoingEvent { timestamp, duration: 0, ends: 0 });
+        let mut outgoing = self.outgoing.unwrap_or(OutgoingEvent {
+            timestamp,
+            duration: 0,
+            segments: Segments::default(),
+            ends: 0,
+        });
         outgoing.duration = match press.began {
             Some(_) => press.lasted,
             None => (outgoing.duration + slot.length).min(press.lasted),
         };
-        let is_over = press.is_over && outgoing.duration >= press.lasted;
+        let segment = outgoing.segments.advance(ticks(outgoing.duration, self.to));
+        let is_over = press.is_over && outgoing.duration >= press.lasted && !segment.is_continued;
         outgoing.ends += u8::from(is_over);
         self.outgoing = Some(outgoing).filter(|outgoing| outgoing.ends < ENDS);
         if self.outgoing.is_none() {
             self.presses.pop_front();
         }
         let code = event_code(press.key);
-        let [d0, d1] = u16::try_from(ticks(outgoing.duration, self.to)).unwrap_or(u16::MAX).to_be_bytes();
+        let [d0, d1] = segment.duration.to_be_bytes();
         let event = [code, u8::from(is_over) << 7 | VOLUME, d0, d1];
-        let header = RtpHeader { payload, timestamp: outgoing.timestamp, ..header };
+        let header =
+            RtpHeader { payload, timestamp: outgoing.timestamp.wrapping_add(segment.offset), ..header };
         replace(header, is_first, event.into_iter(), buffer)
     }
 

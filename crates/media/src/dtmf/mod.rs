@@ -2,4 +2,5 @@
 
 pub(crate) mod converter;
 pub(crate) mod reports;
+pub(crate) mod segments;
 pub(crate) mod tones;

@@ -6,6 +6,7 @@ use env::Law;
 use machine::Instant;
 
 use crate::dtmf::converter::key;
+use crate::dtmf::segments::SEGMENT_TICKS;
 use crate::dtmf::tones::ToneDetector;
 use crate::packet::RtpHeader;
 use codec::decode;
@@ -35,7 +36,10 @@ impl DigitReceiver {
         payload: &[u8],
     ) -> Option<char> {
         let (digit, is_event) = if events == Some(header.payload) {
-            let is_new = self.event.replace(header.timestamp) != Some(header.timestamp);
+            let elapsed =
+                self.event.replace(header.timestamp).map(|last| header.timestamp.wrapping_sub(last));
+            // The next segment of a long event is the same digit (RFC 4733 §2.5.1.3).
+            let is_new = !matches!(elapsed, Some(0 | SEGMENT_TICKS));
             (payload.first().filter(|_| is_new).and_then(|event| key(*event))?, true)
         } else {
             let law = [Law::Mu, Law::A].into_iter().find(|law| law.payload() == header.payload)?;

@@ -266,6 +266,20 @@ mod tests {
         assert_eq!((event(600, 5_600, &[16, 10, 0, 160]), event(800, 7_200, &[])), (None, None));
     }
 
+    /// RFC 4733 §2.5.1.3.
+    #[test]
+    fn the_segments_of_a_long_event_are_one_digit() {
+        let mut player = Player::new(at(0), speech(1, Sound::Silence));
+        let mut event = |ms, timestamp, octets: &[u8]| {
+            let header = RtpHeader { payload: 101, sequence: 0, timestamp, ssrc: 9 };
+            player.detect(at(ms), &header, octets)
+        };
+        assert_eq!(event(0, 0, &[5, 10, 0, 160]), Some('5'));
+        assert_eq!(event(8_200, 0, &[5, 10, 0xFF, 0xFF]), None);
+        assert_eq!(event(8_220, 65_535, &[5, 0x8A, 0, 225]), None);
+        assert_eq!(event(9_000, 72_000, &[5, 10, 0, 160]), Some('5'));
+    }
+
     #[test]
     fn a_tone_counts_and_not_twice_beside_its_event() {
         let tone = |n: usize| {

@@ -11,6 +11,7 @@ use super::keys::{KeyStep, Keys};
 use super::source::Source;
 use super::{Chunk, FRAME, Generated};
 use crate::dtmf::converter::event_code;
+use crate::dtmf::segments::Segments;
 use crate::dtmf::tones::tone;
 use crate::packet::Component;
 
@@ -28,6 +29,7 @@ pub(super) struct Outbound {
     keys: Keys,
     /// The timestamp of the event that is being sent.
     event: u32,
+    segments: Segments,
     /// Whether digits have replaced audio, so that the audio's next pause is not known.
     is_interrupted: bool,
 }
@@ -46,6 +48,7 @@ impl Outbound {
             source,
             keys,
             event,
+            segments: Segments::default(),
             is_interrupted,
         }
     }
@@ -182,16 +185,28 @@ impl Outbound {
         if is_first {
             self.pending.clear();
             self.event = self.source.timestamp();
+            self.segments = Segments::default();
         }
         let (KeyStep::Down { key, ms, .. } | KeyStep::Up { key, ms, .. }) = step;
-        let [high, low] = u16::try_from(ms * (format.clock_rate / 1_000)).unwrap_or(u16::MAX).to_be_bytes();
-        let event = [event_code(key), u8::from(matches!(step, KeyStep::Up { .. })) << 7 | VOLUME, high, low];
-        let bytes =
-            self.source.packet(format.payload, Some((self.event, is_first)), |bytes| bytes.extend(event));
+        // The final packets of a full segment are sent at once, so that no step of the key is lost to them.
+        loop {
+            let segment = self.segments.advance(ms * (format.clock_rate.min(CLOCK_RATE_MAX) / 1_000));
+            let is_end = matches!(step, KeyStep::Up { .. }) && !segment.is_continued;
+            let [high, low] = segment.duration.to_be_bytes();
+            let event = [event_code(key), u8::from(is_end) << 7 | VOLUME, high, low];
+            let timestamp = self.event.wrapping_add(segment.offset);
+            let bytes =
+                self.source.packet(format.payload, Some((timestamp, is_first)), |bytes| bytes.extend(event));
+            out.push_back(Generated { side: self.side, component: Component::Rtp, to: None, bytes });
+            if !segment.is_continued {
+                break;
+            }
+        }
         self.source.skip(FRAME as u32);
-        out.push_back(Generated { side: self.side, component: Component::Rtp, to: None, bytes });
     }
 }
 
 /// -10 dBm0 (RFC 4733 §2.3.4).
 const VOLUME: u8 = 10;
+/// A peer's SDP may give any clock rate, and each segment of an event costs packets.
+const CLOCK_RATE_MAX: u32 = 192_000;

@@ -97,6 +97,28 @@ fn a_digit_keeps_its_duration_at_the_other_clock() {
     assert_eq!(ends, [[5, 0x8A, 0x12, 0xC0]; 3]);
 }
 
+/// 2 s are 96,000 ticks beside Opus: a segment of 65,535, and one of 30,465 (RFC 4733 §2.5.1.3).
+#[test]
+fn a_long_digit_is_sent_in_segments_at_the_other_clock() {
+    let mut it = processor(format(AudioCodec::Opus, 96, 20));
+    let sent: Vec<_> =
+        (1..=110).flat_map(|n| step(&mut it, CALLER, (n, 0), 101, &[5, 0x8A, 0x3E, 0x80])).collect();
+    let start = read_rtp(&sent[0].bytes).expect("RTP").timestamp;
+    let mut finals = Vec::new();
+    for packet in sent.iter().filter(|packet| packet.component == Component::Rtp) {
+        let duration = u16::from_be_bytes([packet.bytes[14], packet.bytes[15]]);
+        let is_end = packet.bytes[13] & 0x80 != 0;
+        if is_end || duration == 0xFFFF {
+            finals.push((
+                read_rtp(&packet.bytes).expect("RTP").timestamp.wrapping_sub(start),
+                duration,
+                is_end,
+            ));
+        }
+    }
+    assert_eq!(finals, [[(0, 0xFFFF, false); 3], [(65_535, 30_465, true); 3]].concat());
+}
+
 #[test]
 fn audio_continues_after_damaged_packets() {
     for codec in [AudioCodec::G722, AudioCodec::Opus] {

@@ -264,3 +264,31 @@ fn durations_are_in_the_clock_rate_of_the_events() {
     }
     assert_eq!(receiver.poll_info(), Some(('5', 120)));
 }
+
+/// RFC 4733 §2.5.1.3. 3 s at 48 kHz are 144,000 ticks: two segments of 65,535, and one of 12,930.
+#[test]
+fn a_long_digit_is_sent_in_segments_and_received_as_one() {
+    let wide = DigitsAs::Events { heard: 96, said: 96, clock_rate: 48_000 };
+    let mut sender = Converter::new(DigitsAs::Info, wide);
+    sender.press('5', 3_000);
+    let audio = (0..160).map(|n| packet(107, n, u32::from(n) * 960, &[0; 40]));
+    let mut sent: Vec<_> = audio.filter_map(|it| convert(&mut sender, &it)).collect();
+    sent.retain(|packet| packet[1] & 0x7F == 96);
+    assert_eq!(sent.iter().filter(|packet| packet[1] & 0x80 != 0).count(), 1, "only the first is marked");
+
+    let fields = |packet: &Vec<u8>| {
+        let timestamp = read_rtp(packet).expect("RTP").timestamp;
+        (timestamp, u16::from_be_bytes([packet[14], packet[15]]), packet[13] & 0x80 != 0)
+    };
+    let finals: Vec<_> =
+        sent.iter().map(fields).filter(|(_, duration, is_end)| *duration == 0xFFFF || *is_end).collect();
+    let expected = [[(0, 0xFFFF, false); 3], [(65_535, 0xFFFF, false); 3], [(131_070, 12_930, true); 3]];
+    assert_eq!(finals, expected.concat());
+
+    let mut receiver = Converter::new(wide, DigitsAs::Info);
+    for packet in &sent {
+        convert(&mut receiver, packet);
+    }
+    assert!(matches!(receiver.poll_info(), Some(('5', 2_999..=3_000))));
+    assert_eq!(receiver.poll_info(), None);
+}
