@@ -164,35 +164,43 @@ fn group_memory() -> Vec<Headroom> {
 struct Tree {
     controller: &'static str,
     root: &'static str,
-    max: &'static str,
+    /// The files with a limit. The lowest applies.
+    limits: &'static [&'static str],
     used: &'static str,
-    cached: &'static str,
+    /// The keys of the page cache in `memory.stat`.
+    cached: [&'static str; 2],
 }
 
 const TREES: [Tree; 2] = [
     Tree {
         controller: "",
         root: "/sys/fs/cgroup",
-        max: "memory.max",
+        // Above `memory.high` the kernel throttles the process, which interrupts audio.
+        limits: &["memory.max", "memory.high"],
         used: "memory.current",
-        cached: "inactive_file",
+        cached: ["inactive_file", "active_file"],
     },
     Tree {
         controller: "memory",
         root: "/sys/fs/cgroup/memory",
-        max: "memory.limit_in_bytes",
+        limits: &["memory.limit_in_bytes"],
         used: "memory.usage_in_bytes",
-        cached: "total_inactive_file",
+        cached: ["total_inactive_file", "total_active_file"],
     },
 ];
 
 impl Tree {
     fn left(&self, group: &Path) -> Option<Headroom> {
-        let read = |file: &str| fs::read_to_string(Path::new(self.root).join(group).join(file)).ok();
-        let size: u64 = read(self.max)?.trim().parse().ok()?;
+        self.headroom(|file| fs::read_to_string(Path::new(self.root).join(group).join(file)).ok())
+    }
+
+    /// The headroom of a cgroup whose files `read` gives; `None` if it has no limit.
+    fn headroom(&self, read: impl Fn(&str) -> Option<String>) -> Option<Headroom> {
+        let size = self.limits.iter().filter_map(|file| read(file)?.trim().parse::<u64>().ok()).min()?;
         let used: u64 = read(self.used)?.trim().parse().ok()?;
-        // The kernel reclaims the page cache before it kills a process.
-        let cached = number(&read("memory.stat")?, self.cached).unwrap_or_default();
+        // The kernel reclaims the page cache, active or not, before it throttles or kills a process.
+        let stat = read("memory.stat")?;
+        let cached: u64 = self.cached.iter().filter_map(|key| number(&stat, key)).sum();
         Some(Headroom { free: size.saturating_sub(used.saturating_sub(cached)), size })
     }
 }
@@ -206,6 +214,39 @@ fn number(text: &str, word: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The free bytes and the size of a cgroup with these files.
+    fn headroom(tree: &Tree, files: &[(&str, &str)]) -> Option<(u64, u64)> {
+        let read = |wanted: &str| {
+            files.iter().find(|(name, _)| *name == wanted).map(|(_, text)| format!("{text}\n"))
+        };
+        tree.headroom(read).map(|left| (left.free, left.size))
+    }
+
+    #[test]
+    fn the_page_cache_of_a_cgroup_counts_as_free() {
+        let stat = "anon 90\nfile 900\ninactive_file 100\nactive_file 800";
+        let v2 = [("memory.max", "1000"), ("memory.current", "990"), ("memory.stat", stat)];
+        assert_eq!(headroom(&TREES[0], &v2), Some((910, 1_000)));
+
+        let stat = "inactive_file 1\nactive_file 2\ntotal_inactive_file 100\ntotal_active_file 800";
+        let v1 = [("memory.limit_in_bytes", "1000"), ("memory.usage_in_bytes", "990"), ("memory.stat", stat)];
+        assert_eq!(headroom(&TREES[1], &v1), Some((910, 1_000)));
+    }
+
+    #[test]
+    fn the_lower_of_a_cgroups_two_limits_applies() {
+        for (max, high, expected) in [
+            ("1000", "600", Some((100, 600))),
+            ("max", "400", Some((0, 400))),
+            ("1000", "max", Some((500, 1_000))),
+            ("max", "max", None),
+        ] {
+            let files =
+                [("memory.max", max), ("memory.high", high), ("memory.current", "500"), ("memory.stat", "")];
+            assert_eq!(headroom(&TREES[0], &files), expected, "{max} {high}");
+        }
+    }
 
     #[test]
     fn this_machine_has_room_files_and_memory() {
