@@ -93,21 +93,45 @@ impl Connection {
     }
 }
 
-/// Warns of each sink that demands TLS and accepts any certificate.
+impl Server {
+    /// Whether it is reached by a Unix socket or over loopback.
+    fn is_local(&self) -> bool {
+        match self.address.or_else(|| self.host.parse().ok()) {
+            Some(address) => address.to_canonical().is_loopback(),
+            None => self.host.starts_with('/') || self.host.eq_ignore_ascii_case("localhost"),
+        }
+    }
+}
+
+/// Warns of each sink that may use TLS, but does not authenticate its server.
 pub(crate) fn check_verification(loaded: &Loaded, problems: &mut Problems<'_>) {
     for item in &loaded.items {
         if let Resource::Sink(sink) = &item.resource
             && let Destination::Postgres { connection, .. } = &sink.to
             && let Ok(connection) = Connection::read(connection)
-            && connection.ssl_mode == SslMode::Require
-            && connection.files.ca.is_none()
+            && let Some(weakness) = weakness(&connection)
         {
-            let message = "`sslmode=require` does not verify the server's certificate, so another server can get the \
-                           password and the records";
+            let message = format!("{weakness}, so another server can get the password and the records");
             let hint = "write `sslmode=verify-full`, with `sslrootcert` for a private CA";
             let span = item.node.span_at(&["postgres"], None);
-            problems.warning(item.file, &span, message.to_owned(), Some(hint.to_owned()));
+            problems.warning(item.file, &span, message, Some(hint.to_owned()));
         }
+    }
+}
+
+/// Why a connection's server is not authenticated. `disable` states that no protection is wanted.
+fn weakness(connection: &Connection) -> Option<&'static str> {
+    let is_remote = !connection.servers.iter().all(Server::is_local);
+    match connection.ssl_mode {
+        // These two can connect without TLS, so `sslrootcert` does not help.
+        SslMode::Allow if is_remote => Some("`sslmode=allow` accepts a connection without TLS"),
+        SslMode::Prefer if is_remote => {
+            Some("`sslmode=prefer`, the default, accepts a connection without TLS")
+        }
+        SslMode::Require if connection.files.ca.is_none() => {
+            Some("`sslmode=require` does not verify the server's certificate")
+        }
+        _ => None,
     }
 }
 
@@ -306,6 +330,13 @@ mod tests {
             ("postgres://h/d?ssl=true", true),
             ("host=h sslmode=require sslrootcert=/ca.pem", false),
             ("host=h sslmode=verify-full", false),
+            ("host=h", true),
+            ("host=h sslmode=allow", true),
+            ("host=h sslmode=prefer sslrootcert=/ca.pem", true),
+            ("host=localhost,h", true),
+            ("host=localhost hostaddr=192.0.2.1", true),
+            ("host=localhost,127.0.0.1,::1,/run/postgresql", false),
+            ("host=h sslmode=disable", false),
         ] {
             let text = format!("[[sink]]\nname = \"s\"\npostgres = \"{connection}\"");
             let checked = crate::check(&[crate::Source { path: String::new(), text }]);

@@ -331,7 +331,7 @@ mod tests {
     fn a_sink_is_one_thing_and_its_keys_are_those_of_that() {
         let sink = |keys: &str| format!("[[sink]]\nname = \"s\"\n{keys}\n");
         says(&sink("files = \"/srv/records\""), &[]);
-        says(&sink("postgres = \"postgres://u:p@h/d\"\ntable = \"a.b\""), &[]);
+        says(&sink("postgres = \"postgres://u:p@h/d?sslmode=verify-full\"\ntable = \"a.b\""), &[]);
         says(
             &sink(""),
             &["r.toml:2:8: the sink says nowhere where its records go (add one of `http`, `postgres`, \
@@ -356,7 +356,7 @@ mod tests {
             &["r.toml:4:9: `table` is for sinks with `postgres` (leave it out)"],
         );
         says(
-            &sink("postgres = \"host=h password=p\"\npassword = \"q\""),
+            &sink("postgres = \"host=localhost password=p\"\npassword = \"q\""),
             &["r.toml:2:8: the password is given twice (leave it out of the address)"],
         );
         says(
