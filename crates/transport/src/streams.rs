@@ -177,6 +177,16 @@ impl Streams {
         }
     }
 
+    /// Whether a peer's connection could be closed to make room for a new one, and is not protected.
+    pub fn is_evictable(&self, peer: Peer) -> bool {
+        lock(&self.0.table).is_evictable(peer)
+    }
+
+    /// Notes that a peer's connection carries an emergency call. Beyond the limit, other connections are closed first.
+    pub fn protect(&self, peer: Peer) {
+        lock(&self.0.table).protect(peer);
+    }
+
     /// Whether this connection is open, and its peer has not ended it.
     pub fn is_open(&self, connection: u64) -> bool {
         lock(&self.0.table).by_id(connection).is_some_and(|it| it.takes(&[]))

@@ -1,5 +1,6 @@
 //! The table of open connections, their origin, and the choice of which to evict at a limit.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -19,11 +20,15 @@ pub(crate) struct Table {
     strangers_by_address: BTreeMap<IpAddr, BTreeSet<u64>>,
     /// Known peers' connections beyond `connections_max`.
     surplus: BTreeSet<u64>,
+    /// The connections among `strangers` and `surplus` that have carried an emergency call.
+    protected: BTreeSet<u64>,
 }
 
 /// The connections of strangers, and those of known peers, that are kept beyond `connections_max`: a new one may bring an
-/// emergency call. The oldest of each kind makes room for the newest.
+/// emergency call. One of each kind makes room for the newest.
 const RESERVE: usize = 64;
+/// The number of protected connections. The rest of the reserve stays for new ones, whose request is not known yet.
+const PROTECTED_MAX: usize = RESERVE / 2;
 
 impl Table {
     /// The id for a new connection.
@@ -32,7 +37,7 @@ impl Table {
         self.last
     }
 
-    /// The oldest connections that must go before one more from `address` may come in.
+    /// The connections that must go before one more from `address` may come in.
     pub(crate) fn make_room(&self, limits: &StreamLimits, address: IpAddr) -> Vec<Arc<Connection>> {
         let mut out: Vec<u64> = Vec::new();
         let same = self.strangers_by_address.get(&neighbourhood(address));
@@ -44,8 +49,48 @@ impl Table {
         if self.by_id.len() >= limits.connections_max && self.strangers.len() >= RESERVE && out.is_empty() {
             out.extend(self.strangers.first());
         }
-        out.extend(self.surplus.iter().rev().skip(RESERVE));
+        out.extend(self.beyond_reserve());
         out.iter().filter_map(|id| self.by_id.get(id).cloned()).collect()
+    }
+
+    /// The connections of known peers for which the reserve has no room: unprotected ones first, among them those of the
+    /// address that has the most, and among those the oldest. So a peer's flood closes its own connections.
+    fn beyond_reserve(&self) -> Vec<u64> {
+        let excess = self.surplus.len().saturating_sub(RESERVE);
+        if excess == 0 {
+            return Vec::new();
+        }
+        let mut by_address: BTreeMap<IpAddr, Vec<u64>> = BTreeMap::new();
+        for connection in self.surplus.iter().filter_map(|id| self.by_id.get(id)) {
+            by_address.entry(neighbourhood(connection.remote.ip())).or_default().push(connection.id);
+        }
+        let mut ranked = Vec::new();
+        for ids in by_address.values() {
+            for (older, id) in ids.iter().enumerate() {
+                ranked.push((self.protected.contains(id), Reverse(ids.len() - older), *id));
+            }
+        }
+        ranked.sort_unstable();
+        ranked.into_iter().take(excess).map(|(_, _, id)| id).collect()
+    }
+
+    /// Whether a peer's connection is in the reserve, or is new and may still get there, and is not protected.
+    pub(crate) fn is_evictable(&self, peer: Peer) -> bool {
+        let id = peer.connection;
+        (self.surplus.contains(&id) || self.strangers.contains(&id))
+            && !self.protected.contains(&id)
+            && self.by_id(id).is_some_and(|connection| connection.remote == peer.remote)
+    }
+
+    /// Makes a connection the last of the reserve to be closed.
+    pub(crate) fn protect(&mut self, peer: Peer) {
+        if !self.is_evictable(peer) {
+            return;
+        }
+        if self.protected.len() >= PROTECTED_MAX {
+            self.protected.pop_first();
+        }
+        self.protected.insert(peer.connection);
     }
 
     /// Takes in a connection.
@@ -65,6 +110,8 @@ impl Table {
         let is_full = self.by_id.len() - self.strangers.len() >= limits.connections_max;
         if is_full && self.strangers.contains(&connection.id) {
             self.surplus.insert(connection.id);
+        } else {
+            self.protected.remove(&connection.id);
         }
         self.remove_stranger(connection);
     }
@@ -86,9 +133,12 @@ impl Table {
     pub(crate) fn remove(&mut self, connection: &Connection) {
         let was_known =
             self.by_id.remove(&connection.id).is_some() && !self.strangers.contains(&connection.id);
+        self.protected.remove(&connection.id);
         if was_known && !self.surplus.remove(&connection.id) {
-            // That one now has a place within the limit.
-            self.surplus.pop_first();
+            // The oldest of the reserve now has a place within the limit.
+            if let Some(oldest) = self.surplus.pop_first() {
+                self.protected.remove(&oldest);
+            }
         }
         self.remove_stranger(connection);
         self.by_peer.remove(&(connection.local, connection.remote, connection.id));

@@ -219,6 +219,7 @@ impl Invites {
             // A late copy of an answered call's INVITE must not be refused by rules that have changed since.
             return self.site.metrics.dropped(Drop::Ignored);
         }
+        self.transport.protect_connection(incoming.flow, || is_emergency(incoming, &admission));
         let Admission { party, strip, proof } = admission;
         let proof = proof.map(|used| self.prove(incoming, &party, used));
         if let Some(trunk) = trunk_of(incoming, &party).filter(|_| !incoming.flow.is_internal()) {

@@ -164,6 +164,7 @@ impl Switch {
             return Standing::Known;
         }
         let call = route::response(&incoming.message);
+        self.protect_connection(incoming, call);
         match call.filter(|call| self.calls.has(*call)) {
             Some(call) => {
                 incoming.deliver(&self.calls, call);
@@ -200,11 +201,19 @@ impl Switch {
         Standing::Known
     }
 
+    /// An emergency call can continue on another connection than that of its INVITE, as after a takeover.
+    fn protect_connection(&self, incoming: &Incoming<'_>, call: Option<CallId>) {
+        let Some(call) = call else { return };
+        let is_emergency = || self.site.cluster.record(call).is_some_and(|record| record.admit.emergency);
+        self.transport.protect_connection(incoming.flow, is_emergency);
+    }
+
     /// A request with a tag in To: for the call that the tag names.
     fn in_dialog(&self, incoming: &Incoming<'_>) -> Standing {
         let message = &incoming.message;
         let is_ack = message.method() == Some(Method::Ack);
         let call = route::request(message);
+        self.protect_connection(incoming, call);
         let Some(call) = call.filter(|call| self.calls.has(*call)) else {
             if call.is_some_and(|call| self.forwarding.pass_on(call, incoming)) {
                 return Standing::Known;

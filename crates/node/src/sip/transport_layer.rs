@@ -142,6 +142,13 @@ impl TransportLayer {
         }
     }
 
+    /// Protects the connection of a received message from eviction, if that message belongs to an emergency call.
+    pub(crate) fn protect_connection(&self, flow: Flow, is_emergency: impl FnOnce() -> bool) {
+        if flow.transport != Transport::Udp && self.streams.is_evictable(peer(flow)) && is_emergency() {
+            self.streams.protect(peer(flow));
+        }
+    }
+
     /// The connection to use for a peer that has registered at another home, and the node that has it.
     fn connection_elsewhere(&self, flow: Flow, message: &[u8]) -> Option<(NodeId, Flow)> {
         // Any other message over TLS is for a peer that must show a certificate.

@@ -202,3 +202,39 @@ async fn a_new_connection_is_served_when_known_peers_hold_all_others() {
     peers[0].write(b"\r\n\r\n").await;
     assert_eq!(peers[0].read().await, b"\r\n");
 }
+
+#[tokio::test(start_paused = true)]
+async fn new_connections_beyond_the_limit_close_those_of_their_own_address() {
+    let mut world = World::start(StreamLimits { connections_max: 4, ..StreamLimits::default() });
+    let mut peers = Vec::new();
+    for port in 1..=200 {
+        let host = if port == 5 { 2 } else { 1 };
+        let mut peer = world.connect(at(&format!("192.0.2.{host}:{port}"))).await;
+        peer.write(&message("hello")).await;
+        while !matches!(world.heard().await, Heard::Message(..)) {}
+        peers.push(peer);
+    }
+    assert_eq!(peers[5].read().await, b"");
+    peers[4].write(b"\r\n\r\n").await;
+    assert_eq!(peers[4].read().await, b"\r\n", "the other address keeps its connection");
+}
+
+#[tokio::test(start_paused = true)]
+async fn protected_connections_are_closed_last_and_do_not_enlarge_the_reserve() {
+    for (protected, is_kept) in [(5..=5, true), (5..=200, false)] {
+        let mut world = World::start(StreamLimits { connections_max: 4, ..StreamLimits::default() });
+        let mut peers = Vec::new();
+        for host in 1..=200 {
+            let mut peer = world.connect(at(&format!("192.0.2.{host}:1"))).await;
+            peer.write(&message("hello")).await;
+            let Heard::Message(from, _) = world.heard().await else { panic!("a message") };
+            if protected.contains(&host) {
+                world.streams.protect(from);
+            }
+            peers.push(peer);
+        }
+        assert_eq!(world.streams.open().0, 4 + 64 + 1);
+        assert_eq!(world.streams.is_open(5), is_kept);
+        assert_eq!(peers[5].read().await, b"");
+    }
+}
