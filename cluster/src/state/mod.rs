@@ -15,6 +15,7 @@ mod cdrs;
 mod certificate;
 mod consistency;
 mod digest;
+mod emergency_callers;
 mod enrolments;
 mod health;
 mod homes;
@@ -84,6 +85,7 @@ pub struct State {
     shards: Shards,
     slots: slots::Slots,
     windows: windows::AllWindows,
+    emergency_callers: emergency_callers::EmergencyCallers,
     invites: invites::Invites,
     cdrs: cdrs::Cdrs,
     bindings: bindings::Bindings,
@@ -225,6 +227,11 @@ impl State {
     /// The trunks to which a call from this number is up.
     pub fn callees_of(&self, caller: &str) -> Vec<Name> {
         self.calls.callees_of(caller)
+    }
+
+    /// Whether a trunk has made an emergency call so recently that the service may call back.
+    pub fn awaits_callback(&self, trunk: &Name) -> bool {
+        self.emergency_callers.contains(trunk, self.time)
     }
 
     /// The call counts by home and by tenant.
@@ -413,6 +420,7 @@ impl State {
             self.roster.digest(),
             self.calls.digest(),
             self.slots.digest(),
+            self.emergency_callers.digest(),
             self.bindings.digest(),
             self.enrolments.digest(),
             self.health.digest(),

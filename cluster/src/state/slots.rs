@@ -80,6 +80,11 @@ impl Slots {
         self.by_scope.get(scope).map_or(0, OrdSet::len)
     }
 
+    /// The calls that hold the slots of a scope, once for each slot.
+    pub(super) fn holders(&self, scope: &Scope) -> impl Iterator<Item = CallId> {
+        self.by_scope.get(scope).into_iter().flatten().map(|(call, _)| *call)
+    }
+
     /// Whether a call holds a slot.
     pub(super) fn is_held(&self, call: CallId, slot: &Slot) -> bool {
         self.by_scope.get(&slot.scope).is_some_and(|holders| holders.contains(&(call, slot.side)))

@@ -100,6 +100,8 @@ enum Section {
     Quality(Name, Arc<crate::quality::GatewayQuality>),
     Prompt(super::Piece),
     User(Arc<super::users::Row>),
+    /// Since version 16.
+    EmergencyCaller(Name, ClusterTime),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -175,6 +177,7 @@ impl State {
             .chain(self.billing.into_parts().map(Section::Billing))
             .chain(self.prompts.into_pieces().map(Section::Prompt))
             .chain(self.users.into_rows().map(Section::User))
+            .chain(self.emergency_callers.into_rows().map(|(trunk, at)| Section::EmergencyCaller(trunk, at)))
             .chain(seats)
             .chain(Some(self.shards).filter(|it| *it != Shards::default()).map(Box::new).map(Section::Shards))
             .chain(sinks)
@@ -252,6 +255,7 @@ impl State {
                 Section::Spent(tenant, spent) => state.balances.spending_mut().put(tenant, spent),
                 Section::Pins(call, pins) => state.pins.put(call, pins),
                 Section::User(row) => state.users.put(row),
+                Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
                 Section::Access(access) => state.access = *access,
                 Section::Certificate(certificate) => state.certificate = *certificate,
                 Section::Sinks(all, progress) => {

@@ -158,6 +158,7 @@ impl Step<'_> {
         let record = CallRecord::admitted(self.call, self.home, epoch, admit.clone(), target, at);
         self.state.slots.take(self.call, &record.slots);
         self.check_limits(&record);
+        self.note_emergency_call(admit);
 
         let record = Arc::new(record);
         self.deltas.push(Delta::Call(record.clone()));
@@ -178,9 +179,40 @@ impl Step<'_> {
         if is_exempt(admit) {
             return Ok(0);
         }
-        match admit.plan.windows.iter().find_map(|name| self.window_full(name, grants)) {
+        // Callbacks are bounded by the slots that they hold, so one that takes none stays under the rate limits.
+        let takes_slot =
+            |scope: &Scope| record::slots_for(&admit.plan, 0).iter().any(|slot| slot.scope == *scope);
+        let exempt = self.called_back(admit).filter(takes_slot);
+        let mut windows =
+            admit.plan.windows.iter().filter(|name| exempt.as_ref().map(Scope::name) != Some(*name));
+        match windows.find_map(|name| self.window_full(name, grants)) {
             Some(limited) => Err(limited),
             None => self.first_free(admit, 0, None, grants),
+        }
+    }
+
+    /// The trunk whose limits a call may exceed as the callback of an emergency service. The mark can be forged, so only a few
+    /// such calls are exempt at once.
+    fn called_back(&self, admit: &Admit) -> Option<Scope> {
+        if admit.facts.psap_callback.is_none() || !self.state.version().admits_callbacks() {
+            return None;
+        }
+        let scope = Scope::Trunk(self.state.resources.number(&admit.plan.called)?.trunk.clone()?);
+        let is_other_callback = |call: &CallId| {
+            *call != self.call
+                && self.state.call(*call).is_some_and(|record| record.admit.facts.psap_callback.is_some())
+        };
+        let others = self.state.slots.holders(&scope).filter(is_other_callback).count();
+        (others < CALLBACKS_MAX).then_some(scope)
+    }
+
+    /// Starts the callback period of the trunk that makes an emergency call.
+    fn note_emergency_call(&mut self, admit: &Admit) {
+        if admit.emergency
+            && self.state.version().admits_callbacks()
+            && let Some(trunk) = admit.party.trunk()
+        {
+            self.state.emergency_callers.note(trunk, self.state.time);
         }
     }
 
@@ -255,10 +287,12 @@ impl Step<'_> {
         grants: Grants,
     ) -> Result<u16, Limited> {
         let held = record.map_or(&[][..], |record| &record.slots);
+        let called_back = self.called_back(admit);
         let mut first = None;
         for (at, target) in admit.plan.targets.iter().enumerate().skip(usize::from(from)) {
             let Ok(at) = u16::try_from(at) else { break };
-            let wanted = record::slots_for(&admit.plan, at);
+            let mut wanted = record::slots_for(&admit.plan, at);
+            wanted.retain(|slot| called_back.as_ref() != Some(&slot.scope));
             let full = self.state.slots.first_full(&self.state.resources, &wanted, held, |scope| {
                 self.lent(scope, grants) + self.kept(scope, record)
             });
@@ -431,6 +465,7 @@ impl Step<'_> {
             cdr.facts.presented = Some(own.number);
         }
         self.state.calls.remove(self.call);
+        self.note_emergency_call(&record.admit);
         self.state.slots.release(self.call, &record.slots);
         if planted("slot-leaked-by-cancel") && end.status == 487 {
             self.state.slots.take(self.call, &record.slots);
@@ -463,12 +498,13 @@ impl Step<'_> {
         }
     }
 
-    /// No admission but an emergency takes a scope above its limit.
+    /// Only an emergency call or its callback takes a scope above its limit.
     fn check_limits(&self, record: &CallRecord) {
         if planted("limit-passed-by-one") {
             return;
         }
-        for slot in &record.slots {
+        let called_back = self.called_back(&record.admit);
+        for slot in record.slots.iter().filter(|slot| called_back.as_ref() != Some(&slot.scope)) {
             let used = self.state.slots.used(&slot.scope);
             let limit = slots::limit(&self.state.resources, &slot.scope);
             assert!(
@@ -511,3 +547,6 @@ fn is_exempt(admit: &Admit) -> bool {
     }
     admit.emergency
 }
+
+/// The number of an emergency service's callbacks to one trunk that are exempt from its limits at once.
+const CALLBACKS_MAX: usize = 2;

@@ -109,6 +109,10 @@ gates! {
         /// Whether resources and plans record the SIP targets that a tenant has named.
         restricts_targets
     }
+    FIFTH {
+        /// Whether the time of each trunk's last emergency call is kept, so that a callback may exceed its limits.
+        admits_callbacks
+    }
 }
 
 impl Version {

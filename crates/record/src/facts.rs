@@ -52,6 +52,9 @@ pub struct Facts {
     /// How it is rated, if not by its number alone. Since version 15.
     #[serde(index = 61, skip_serializing_if = "Option::is_none")]
     pub rating: Option<Box<Rating>>,
+    /// Present if it is the callback of an emergency service (RFC 7090). Since version 16.
+    #[serde(index = 62, skip_serializing_if = "Option::is_none")]
+    pub psap_callback: Option<()>,
 }
 
 impl Facts {

@@ -75,6 +75,11 @@ pub trait Bindings: Debug + Send + Sync {
         Vec::new()
     }
 
+    /// Whether a trunk has made an emergency call so recently that the service may call back. Never before version 16.
+    fn awaits_callback(&self, _trunk: &Name) -> bool {
+        false
+    }
+
     /// Whether every node reads the fields and changes of calls that came with version 14.
     fn has_numbered_fields(&self) -> bool {
         true
@@ -83,6 +88,11 @@ pub trait Bindings: Debug + Send + Sync {
     /// Whether every node reads the [`Rating`](crate::Rating) of a leg.
     fn has_ratings(&self) -> bool {
         true
+    }
+
+    /// How the cluster chooses the rate of a call.
+    fn matching(&self) -> crate::Matching {
+        crate::Matching::default()
     }
 
     /// Whether the callers that wait for a trunk's customer hold less than their share of the media ports.

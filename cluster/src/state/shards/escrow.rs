@@ -197,6 +197,7 @@ pub(crate) fn may_admit(state: &State, shard: ShardId, admit: &Admit, tokens: &B
         price.is_some_and(|price| price.0 <= grants.get(&scope).map_or(0, |grant| grant.price.0))
     };
     !admit.emergency
+        && admit.facts.psap_callback.is_none()
         && tokens.keys().filter_map(|it| grants.get(it)).all(|grant| grant.recalled_at.is_none())
         && admit.key.branch != record::InviteKey::PLACED
         && target.redirected.is_none() && target.forwarded.is_none()

@@ -106,8 +106,16 @@ impl Bindings for Located {
         self.cluster.read(|state| state.callees_of(caller))
     }
 
+    fn awaits_callback(&self, trunk: &Name) -> bool {
+        self.cluster.read(|state| state.awaits_callback(trunk))
+    }
+
     fn has_numbered_fields(&self) -> bool {
         self.cluster.read(|state| state.version().has_numbered_fields())
+    }
+
+    fn matching(&self) -> trunk::Matching {
+        self.cluster.read(|state| state.version().matching())
     }
 
     fn has_ratings(&self) -> bool {
