@@ -306,6 +306,11 @@ impl Identity {
         settings(&self.context.resources, self.party_of(side)?)
     }
 
+    /// The settings whose `media.codecs` limit what a side's peer may offer. An emergency call has no such limit (I-27).
+    pub fn codec_filter(&self, side: Side) -> Option<&Settings> {
+        if self.is_emergency { None } else { self.settings(side) }
+    }
+
     /// The To tag that the caller sees.
     pub fn ingress_tag(&self, parts: &[&[u8]]) -> Tag {
         route::tag(&self.context.secret, self.id, Side::Ingress, parts)

@@ -22,13 +22,22 @@ impl super::Media {
     }
 }
 
-/// The number of streams that the relay must carry; 0 for direct media.
+/// The number of `m=` lines of an offer that get ports; 0 for direct media.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StreamCount {
+    /// Up to the last stream that the relay can carry.
+    pub all: usize,
+    /// Up to the first such audio stream, or else the first of any kind.
+    pub essential: usize,
+}
+
+/// The streams that the relay must carry.
 pub(crate) fn streams(
     message: &Message<'_>,
     arrival: &Arrival,
     plan: &Plan,
     context: &Context,
-) -> Result<usize, Answer> {
+) -> Result<StreamCount, Answer> {
     let resources = &*context.resources;
     // The relay ends the SRTP of an internal leg, and finds a callee that is behind NAT.
     let is_internal = arrival.flow.is_internal();
@@ -36,14 +45,14 @@ pub(crate) fn streams(
     let mixes_families = plan.targets.iter().filter_map(|it| it.host.ip()).any(|it| it.is_ipv4() != is_ipv4);
     if !is_internal && !mixes_families && !is_anchored(&arrival.party, plan, resources) {
         // Direct media: the far end parses the SDP.
-        return Ok(0);
+        return Ok(StreamCount { all: 0, essential: 0 });
     }
     let can = arrival.secures && arrival.flow.is_confidential();
     let party = settings(resources, &arrival.party);
     let Some(body) = description(message) else {
         check_late_offer(party.filter(|_| !plan.emergency), can)?;
         // One stream is what the callee will most likely offer (RFC 3264).
-        return Ok(1);
+        return Ok(StreamCount { all: 1, essential: 1 });
     };
     let session = sdp::Session::parse(body).map_err(|e| reject::malformed(format!("SDP: {e}")))?;
 
@@ -57,9 +66,14 @@ pub(crate) fn streams(
     let wish = if is_internal { trunk::settings::Srtp::Optional } else { wish(party, can) };
     let refused = refused(&session, wish, can, plan.emergency, &*context.bindings)?;
     let is_carried = |index: &usize| session.media().get(*index).is_some_and(sdp::Media::is_active);
-    let mut carried =
-        (0..session.media().len()).filter(|index| is_carried(index) && !refused.contains(*index));
-    Ok(carried.next_back().map_or(1, |last| last + 1).min(STREAMS_MAX))
+    let carried =
+        || (0..session.media().len()).filter(|index| is_carried(index) && !refused.contains(*index));
+    let is_audio = |index: &usize| {
+        session.media().get(*index).is_some_and(|media| media.kind() == sdp::MediaKind::Audio)
+    };
+    let count = |last: Option<usize>| last.map_or(1, |last| last + 1).min(STREAMS_MAX);
+    let essential = carried().find(is_audio).or_else(|| carried().next());
+    Ok(StreamCount { all: count(carried().next_back()), essential: count(essential) })
 }
 
 /// Whether media goes through the relay: true if any trunk of the call anchors it. A gateway's setting applies only to

@@ -24,7 +24,12 @@ impl Media {
     pub(super) fn first_offer(&mut self, identity: &Identity) -> Result<Bytes, Answer> {
         let narrowed = self.narrowed(identity, Side::Egress, &parse(EVERY_CODEC)?, Said::Offer)?;
         let session = parse(narrowed.as_deref().unwrap_or(EVERY_CODEC))?;
-        let choice = identity.allowed(Side::Egress, true).choose(&session);
+        // The caller has sent no SDP, so its list is all that is known of its codecs, in an emergency call too.
+        let mut allowed = identity.allowed(Side::Egress, true);
+        if !allowed.keeps_speech(&session) {
+            allowed = self.allowed(identity, Side::Egress, &session);
+        }
+        let choice = allowed.choose(&session);
         let codecs = match &choice {
             Choice::All => Codecs::Keep,
             Choice::These(payloads) => Codecs::Only(payloads),

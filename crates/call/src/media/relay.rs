@@ -14,6 +14,7 @@ use crate::base::io::{RelayChange, TakePorts};
 use crate::base::scope::{Scope, Waiting};
 use crate::base::sides::Sides;
 use crate::media::digits::{conversion, events_heard, to_convert};
+use crate::media::transcoding::audio_of;
 use crate::media::{Media, Negotiation, Relay, latch, names};
 use crate::wire::description::description;
 use crate::wire::ports::STREAMS_MAX;
@@ -204,9 +205,19 @@ impl Media {
     pub fn hold(&mut self, cx: &mut Scope, message: OwnedMessage, flow: Flow) -> Option<OwnedMessage> {
         let missing = self.missing_streams(&message.view()).filter(|_| cx.is_active() && self.held.is_none());
         let Some(missing) = missing else { return Some(message) };
+        // The reserve is for the audio of emergency calls, not for streams that are added to it.
+        let mut ranges = cx.ranges();
+        ranges.is_emergency = ranges.is_emergency && self.lacks_audio_ports(&message.view());
         self.held = Some(Box::new((message, flow)));
-        cx.relay(RelayChange::Add(missing, cx.ranges()));
+        cx.relay(RelayChange::Add(missing, ranges));
         None
+    }
+
+    /// Whether the first audio stream of a message's SDP has no ports yet.
+    fn lacks_audio_ports(&self, message: &Message<'_>) -> bool {
+        let known = self.ports.as_ref().map_or(0, |ports| ports.ingress.len());
+        let session = description(message).and_then(|body| Session::parse(body).ok());
+        session.as_ref().and_then(audio_of).is_some_and(|(index, _)| index >= known)
     }
 
     fn missing_streams(&self, message: &Message<'_>) -> Option<usize> {

@@ -4,12 +4,14 @@ use bytes::Bytes;
 use record::Side;
 use sdp::{Codecs, Rewrite, RewriteError, Session, Streams};
 use smallvec::SmallVec;
+use trunk::settings::Settings;
 
 use crate::base::identity::Identity;
 use crate::media::digits::{Events, without_events};
 use crate::media::security::{Said, is_secured_as};
+use crate::media::transcoding::is_listed;
 use crate::media::{Media, Negotiation};
-use crate::wire::allowed::Choice;
+use crate::wire::allowed::{Allowed, Choice};
 use crate::wire::reject::{self, Answer};
 use crate::wire::sdp_lines::{continued, has_fax, lines_of_media};
 
@@ -101,7 +103,7 @@ impl Media {
         (body, session): (&Bytes, &Session<'_>),
         (said, is_translated): (Said<'_>, bool),
     ) -> Result<Bytes, Answer> {
-        let allowed = identity.allowed(to, self.ports.is_some());
+        let allowed = self.allowed(identity, to, session);
         let limited = matches!(said, Said::Offer) && !allowed.is_everything();
         let slow_fax = identity.has_slow_fax() && has_fax(body);
         let mut refused = match said {
@@ -152,6 +154,35 @@ impl Media {
             ..Rewrite::default()
         };
         self.write(identity, to, session, rewrite)
+    }
+
+    /// The parts of an offer that `to` gets. No codec list refuses an emergency call (I-27): that of the sender does not
+    /// apply, and that of the recipient only if a codec remains.
+    pub(super) fn allowed<'a>(&self, identity: &'a Identity, to: Side, offer: &Session<'_>) -> Allowed<'a> {
+        let allowed = identity.allowed(to, self.is_anchored());
+        if !identity.is_emergency() {
+            return allowed;
+        }
+        let allowed = allowed.without_sender_list();
+        if self.recipient_filter(identity, to).is_some() && allowed.keeps_speech(offer) {
+            allowed
+        } else {
+            allowed.without_lists()
+        }
+    }
+
+    /// The settings whose `media.codecs` limit the offers to a side. Once an emergency call has sent it an unlisted codec,
+    /// there are none: its peer may have no other.
+    pub(super) fn recipient_filter<'a>(&self, identity: &'a Identity, to: Side) -> Option<&'a Settings> {
+        let settings = identity.settings(to);
+        if !identity.is_emergency() {
+            return settings;
+        }
+        let sent = self.last_sent(to).and_then(|ours| Session::parse(ours).ok());
+        let is_unlisted = |codec: sdp::Codec<'_>| codec.is_primary() && !is_listed(settings, codec.name);
+        let has_unlisted =
+            sent.as_ref().and_then(Session::audio).is_some_and(|audio| audio.codecs().any(is_unlisted));
+        if has_unlisted { None } else { settings }
     }
 
     /// Writes an SDP for a side: with the next version and our ports, where media is anchored.

@@ -16,11 +16,11 @@ use crate::media::digits::takes_events;
 use crate::media::security::Said;
 
 impl Media {
-    /// Whether the call may be transcoded at all.
+    /// Whether the call may be transcoded at all. No setting forbids it in an emergency call (I-27).
     pub(super) fn may_transcode(&self, identity: &Identity) -> bool {
         let forbids = |side| identity.settings(side).is_some_and(|it| it.media.transcode == Transcode::Never);
         self.is_anchored()
-            && !Side::BOTH.into_iter().any(forbids)
+            && (identity.is_emergency() || !Side::BOTH.into_iter().any(forbids))
             && identity.context().bindings.has_numbered_fields()
     }
 
@@ -34,10 +34,15 @@ impl Media {
     ) -> Option<Bytes> {
         let (index, audio) = audio_of(theirs)?;
         let (own, far) = (identity.settings(to), identity.settings(to.other()));
-        let is_usable = |it: &Codec<'_>| is_listed(far, it.name) && AudioCodec::from_name(it.name).is_some();
+        let far_filter = identity.codec_filter(to.other());
+        let is_usable =
+            |it: &Codec<'_>| is_listed(far_filter, it.name) && AudioCodec::from_name(it.name).is_some();
         let codecs = match said {
             Said::Offer => self.offered(identity, to, audio)?,
-            Said::Answer(offer) => answered(own, audio, offer, self.is_recoding || wants_all([own, far]))?,
+            Said::Answer(offer) => {
+                let is_strict = self.is_recoding || wants_all([own, far]);
+                answered(own, identity.codec_filter(to), audio, offer, is_strict)?
+            }
         };
         (audio.codecs().any(|it| is_usable(&it)) && self.may_transcode(identity))
             .then(|| theirs.with_codecs(index, &codecs).into())
@@ -46,8 +51,11 @@ impl Media {
     /// The codecs of an offer to `to`, if they are not simply those of the far side that both allow.
     fn offered(&self, identity: &Identity, to: Side, audio: &sdp::Media<'_>) -> Option<Vec<Codec<'static>>> {
         let (own, far) = (identity.settings(to), identity.settings(to.other()));
-        let is_shared =
-            |it: &Codec<'_>| it.is_primary() && is_listed(own, it.name) && is_listed(far, it.name);
+        let (own_filter, far_filter) =
+            (self.recipient_filter(identity, to), identity.codec_filter(to.other()));
+        let is_shared = |it: &Codec<'_>| {
+            it.is_primary() && is_listed(own_filter, it.name) && is_listed(far_filter, it.name)
+        };
         let is_first = self.offers().is_some();
         let (is_retry, adds) = (is_first && self.is_retry(identity), is_first && wants_all([own, far]));
         let keeps = self.is_recoding && !is_first;
@@ -161,13 +169,14 @@ impl Media {
     ) -> Option<Box<Audio>> {
         let theirs = Sides::from_fn(|side| theirs.of(side).filter(|it| is_audio(it)));
         let settings = Sides::from_fn(|side| identity.settings(side));
+        let filters = Sides::from_fn(|side| identity.codec_filter(side));
         let has_tones = |side| settings.of(side).is_some_and(|it| it.media.dtmf == Dtmf::Inband);
         let mixes_digits = has_tones(Side::Ingress) != has_tones(Side::Egress);
         let is_plain = || {
             theirs
                 .ingress
                 .zip(theirs.egress)
-                .is_none_or(|(a, b)| is_answer(a, b, settings) || is_answer(b, a, settings))
+                .is_none_or(|(a, b)| is_answer(a, b, filters) || is_answer(b, a, filters))
         };
         // A flow may have answered with fewer codecs than the peers share. After a takeover only our own SDP shows that.
         if !self.resumed && !self.describes_audio && !self.is_recoding && !mixes_digits && is_plain() {
@@ -177,12 +186,13 @@ impl Media {
         let sent = Sides::from_fn(|side| sent.of(side).and_then(|it| Session::parse(it).ok()));
         let ours =
             Sides::from_fn(|side| sent.of(side).as_ref()?.media().get(index).filter(|it| is_audio(it)));
-        let format = |side| format((*theirs.of(side))?, *ours.of(side), *settings.of(side));
+        let format =
+            |side| format((*theirs.of(side))?, *ours.of(side), *settings.of(side), *filters.of(side));
         let (ingress, egress) = (format(Side::Ingress), format(Side::Egress));
         let is_foreign = |side: Side, codec: AudioCodec| {
             let known = ours.of(side).or(*theirs.of(side));
             !known.is_some_and(|it| it.codecs().any(|it| it.is(codec.name())))
-                || (ours.of(side).is_none() && !is_listed(*settings.of(side), codec.name()))
+                || (ours.of(side).is_none() && !is_listed(*filters.of(side), codec.name()))
         };
         let is_transcoded = match (&ingress, &egress) {
             (Some(a), Some(b)) => {
@@ -207,25 +217,27 @@ impl Media {
 }
 
 /// The codecs of an answer to `offer`, if the far side's answer can't stand for it. `is_strict`: its first codec must be shared.
+/// `filter` limits the codecs of `offer`.
 fn answered(
     own: Option<&Settings>,
+    filter: Option<&Settings>,
     answer: &sdp::Media<'_>,
     offer: &[u8],
     is_strict: bool,
 ) -> Option<Vec<Codec<'static>>> {
     // Most answers begin with a codec of the offer. That is seen without parsing it.
     let first = answer.codec()?;
-    if is_listed(own, first.name) && static_name(first).is_some_and(|word| lists_payload(offer, word)) {
+    if is_listed(filter, first.name) && static_name(first).is_some_and(|word| lists_payload(offer, word)) {
         return None;
     }
     let offer = Session::parse(offer).ok()?;
     let (_, offered) = audio_of(&offer)?;
     let is_shared =
-        |it: Codec<'_>| is_listed(own, it.name) && offered.codecs().any(|known| known.is(it.name));
+        |it: Codec<'_>| is_listed(filter, it.name) && offered.codecs().any(|known| known.is(it.name));
     if answer.codecs().filter(Codec::is_primary).take(if is_strict { 1 } else { usize::MAX }).any(is_shared) {
         return None;
     }
-    let chosen = in_use(offered, None, own)?;
+    let chosen = in_use(offered, None, filter)?;
     let events = events_for(offered, chosen.clock_rate).filter(|_| takes_events(own));
     let codec = named(AudioCodec::from_name(chosen.name)?, chosen.payload);
     Some([codec].into_iter().chain(events.map(event)).collect())
@@ -283,8 +295,9 @@ fn format(
     theirs: &sdp::Media<'_>,
     ours: Option<&sdp::Media<'_>>,
     settings: Option<&Settings>,
+    filter: Option<&Settings>,
 ) -> Option<AudioFormat> {
-    let used = for_relay(theirs, ours, settings)?;
+    let used = for_relay(theirs, ours, filter)?;
     let codec = AudioCodec::from_name(used.name)?;
     // A peer should send with the payload types of our SDP. Some use their own.
     let all = || ours.into_iter().chain([theirs]).flat_map(sdp::Media::codecs);

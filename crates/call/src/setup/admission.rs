@@ -15,7 +15,7 @@ use crate::base::identity::session_policy;
 use crate::base::io::{Arrival, TakePorts};
 use crate::base::scope::Scope;
 use crate::dialogs::signature;
-use crate::media::anchoring::streams;
+use crate::media::anchoring::{StreamCount, streams};
 use crate::setup::{portability, verification};
 use crate::wire::context::{Context, settings};
 use crate::wire::ports::{Ranges, ranges};
@@ -64,9 +64,9 @@ pub(crate) fn screen(
         Ok(asked) => asked,
         Err(answer) => return refused(facts, answer),
     };
-    let taken = match asked.streams {
+    let taken = match asked.streams.all {
         0 => None,
-        streams => match ports.take(streams, asked.ranges) {
+        _ => match take_ports(ports, asked.streams, asked.ranges) {
             Some(ports) => Some(ports),
             None => return refused(facts, reject::no_ports()),
         },
@@ -74,12 +74,22 @@ pub(crate) fn screen(
     Screened::Admit(Arc::new(admit(wall, arrival, key, facts, asked, taken)))
 }
 
+/// Takes the ports of a new call. The reserve is for the audio of emergency calls: video and text get only ports that any
+/// call could take, and are rejected if there are none.
+fn take_ports(ports: &mut dyn TakePorts, streams: StreamCount, ranges: Ranges) -> Option<Ports> {
+    if !ranges.is_emergency || streams.all == streams.essential {
+        return ports.take(streams.all, ranges);
+    }
+    let unreserved = Ranges { is_emergency: false, ..ranges };
+    ports.take(streams.all, unreserved).or_else(|| ports.take(streams.essential, ranges))
+}
+
 /// The routing plan, caller ID and media needs of an INVITE.
 struct Examined {
     plan: Plan,
     caller: Caller,
     /// The number of media streams to anchor.
-    streams: usize,
+    streams: StreamCount,
     /// The port ranges to allocate from.
     ranges: Ranges,
 }
@@ -146,6 +156,10 @@ fn examine(
     number_parameters::pass_called(resources, &arrival.party, &written, &mut plan);
     facts.to.clone_from(&plan.called);
     facts.rating = plan.rating.take();
+    if is_psap_callback(context, message, arrival, &plan) {
+        facts.psap_callback = Some(());
+        facts.warnings.push("psap-callback: marked as the callback of an emergency service".to_owned());
+    }
     let mut caller = match &voucher {
         Some(voucher) if voucher.shows_transferee && !plan.emergency => {
             with_identities(message, |received| resources.caller_from_gateway(&Default::default(), received))
@@ -173,7 +187,7 @@ fn examine(
     warn_of_missing_payer(settings, &caller.number, facts);
     check_session(message, settings.filter(|_| voucher.is_none()))?;
     let streams = streams(message, arrival, &plan, context)?;
-    facts.warnings.extend(region::keep_to(context, &arrival.party, &mut plan, streams > 0)?);
+    facts.warnings.extend(region::keep_to(context, &arrival.party, &mut plan, streams.all > 0)?);
     let ranges =
         ranges(resources, &arrival.party, plan.targets.first().map(|target| &target.party), plan.emergency);
     Ok(Examined { plan, caller, streams, ranges })
@@ -191,6 +205,20 @@ fn is_too_large(message: &Message<'_>, arrival: &Arrival, resources: &Resources)
 /// Whether an authenticated party's INVITE is an emergency call. `strip` is the length of its tech prefix.
 pub fn is_emergency(message: &Message<'_>, party: &Party, strip: usize, resources: &Resources) -> bool {
     party.trunk().is_some_and(|trunk| DialPlan::is_emergency(resources, trunk, &called_user(message, strip)))
+}
+
+/// Whether an INVITE is the callback of an emergency service (RFC 7090). Any caller can write the header field, so it counts
+/// only from a carrier, and only towards a trunk that has recently made an emergency call.
+fn is_psap_callback(context: &Context, message: &Message<'_>, arrival: &Arrival, plan: &Plan) -> bool {
+    if arrival.party.trunk().is_some() || arrival.flow.is_internal() {
+        return false;
+    }
+    let priority = message.get(Header::Priority).unwrap_or_default();
+    if !priority.trim_ascii().eq_ignore_ascii_case(b"psap-callback") {
+        return false;
+    }
+    let trunk = context.resources.number(&plan.called).and_then(|number| number.trunk.as_ref());
+    trunk.is_some_and(|trunk| context.bindings.awaits_callback(trunk))
 }
 
 /// A call that the cluster makes for a trunk is charged to that trunk's number.

@@ -35,6 +35,24 @@ impl<'a> Allowed<'a> {
         }
     }
 
+    /// The same without the codec list of the offer's sender.
+    pub const fn without_sender_list(mut self) -> Allowed<'a> {
+        self.names[1] = &[];
+        self
+    }
+
+    /// The same without either codec list.
+    pub const fn without_lists(mut self) -> Allowed<'a> {
+        self.names = [&[], &[]];
+        self
+    }
+
+    /// Whether an offer keeps a speech codec in its first audio stream.
+    pub fn keeps_speech(&self, offer: &Session<'_>) -> bool {
+        let is_kept = |codec: Codec<'_>| codec.is_primary() && self.rank(&codec).is_some();
+        offer.audio().is_some_and(|audio| audio.codecs().any(is_kept))
+    }
+
     /// Whether every offer passes as it is.
     pub fn is_everything(&self) -> bool {
         self.names[0].is_empty() && self.events && self.fax

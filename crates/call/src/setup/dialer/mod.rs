@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dialog::{Dialog, DialogState};
+use env::AudioCodec;
 use machine::WallTime;
 use machine::museum::planted;
 use record::{Admit, Attempt, AttemptEnd, CallRecord, Challenged, Change, Flow, Limited, Side};
@@ -390,7 +391,10 @@ impl Dialer {
         let flow = Flow { transport, local, remote, connection: way_to(target) };
         let offer = match media.egress_offer(cx, flow) {
             // Another carrier may take the caller's own codecs.
-            Ok(_) if media.is_recoding() && has_native_carrier(cx, media, target, later) => {
+            Ok(_)
+                if (media.is_recoding() || cx.is_emergency())
+                    && has_better_carrier(cx, media, target, later) =>
+            {
                 return Some(Dialled::Failed(488));
             }
             Ok(offer) => offer,
@@ -584,18 +588,24 @@ impl Dialer {
     }
 }
 
-/// Whether a target is a carrier that allows no codec of the caller, while a later one does.
-fn has_native_carrier(identity: &Identity, media: &Media, target: &Target, later: &[Target]) -> bool {
+/// Whether a target is a carrier that allows no codec of the caller, while a later one does. If the target would
+/// get unlisted codecs, as only in an emergency call, a carrier that needs transcoding is better too.
+fn has_better_carrier(identity: &Identity, media: &Media, target: &Target, later: &[Target]) -> bool {
     let invited = media.invited();
     let Ok(offer) = sdp::Session::parse(&invited) else { return false };
     let allows = |target: &Target, name: &str| is_listed(settings(identity.resources(), &target.party), name);
     let codecs = || offer.audio().into_iter().flat_map(sdp::Media::codecs).filter(sdp::Codec::is_primary);
     let is_native = |target: &Target| {
-        codecs().any(|it| allows(target, it.name) && is_listed(identity.settings(Side::Ingress), it.name))
+        codecs().any(|it| allows(target, it.name) && is_listed(identity.codec_filter(Side::Ingress), it.name))
     };
+    let is_decodable =
+        media.is_anchored() && codecs().any(|codec| AudioCodec::from_name(codec.name).is_some());
+    let can_transcode =
+        |target: &Target| is_decodable && AudioCodec::ALL.iter().any(|codec| allows(target, codec.name()));
+    let is_better = |target: &Target| is_native(target) || (!media.is_recoding() && can_transcode(target));
     target.party.trunk().is_none()
         && !is_native(target)
-        && later.iter().any(|it| it.party.trunk().is_none() && is_native(it))
+        && later.iter().any(|it| it.party.trunk().is_none() && is_better(it))
 }
 
 /// The first response ends `timers.no_response`. If it is a 100, `timers.progress` runs until any other response.
