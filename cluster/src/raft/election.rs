@@ -65,7 +65,11 @@ pub(super) async fn run(raft: Raft, mut chance: Rng) {
         }
         let quiet_since = tokio::select! {
             biased;
-            Some(Ok(Some(quiet_since))) = rounds.next() => quiet_since,
+            // A round that has failed is removed at once. A backlog of them would keep each later round from being polled.
+            Some(round) = rounds.next() => match round {
+                Ok(Some(quiet_since)) => quiet_since,
+                Ok(None) | Err(_) => continue,
+            },
             () = exchange.sleep_until(due) => continue,
         };
         if election.timer().quiet_since() == quiet_since {
