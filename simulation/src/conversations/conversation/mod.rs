@@ -79,6 +79,8 @@ pub(super) struct Conversation {
     reached: Vec<usize>,
     /// When a transfer last took effect.
     transferred_at: Option<Instant>,
+    /// Whether one did while the recordings were paused.
+    was_transferred_in_pause: bool,
     /// Whether the API has taken the caller from a flow.
     is_redirected_by_order: bool,
     /// The earliest time of the next OPTIONS.
@@ -121,6 +123,7 @@ impl Conversation {
             transfer: None,
             reached: Vec::new(),
             transferred_at: None,
+            was_transferred_in_pause: false,
             is_redirected_by_order: false,
             probe_at: Instant::ZERO,
             steady: None,
@@ -311,6 +314,9 @@ impl Conversation {
             (self.transfer.is_some(), "transferring"),
             (self.transferred_at.is_some_and(|at| cx.now.since(at) < REPLICATION), "just-transferred"),
             (self.legs.iter().any(|leg| leg.phone.is_up() && !leg.phone.is_stable()), "renegotiating"),
+            (self.orders.is_sending_digit(), "beside-api-digit"),
+            (self.orders.has_lost_call(cx), "ended-in-cluster"),
+            (self.was_transferred_in_pause, "transferred-in-pause"),
             (self.orders.has_ended_ringing_call, "ended-by-order-while-ringing"),
             (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
             (self.is_redirected_by_order, "redirected-by-order"),

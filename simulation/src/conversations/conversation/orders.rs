@@ -76,6 +76,19 @@ impl Orders {
         self.pause != Pause::Off
     }
 
+    /// Whether a digit of the API may be on its way.
+    pub const fn is_sending_digit(&self) -> bool {
+        matches!(self.pending, Some((Order::Digit(_), ..)))
+    }
+
+    /// Whether the call was found, and has ended on every node since.
+    pub fn has_lost_call(&self, cx: &Context<'_>) -> bool {
+        let Some(id) = self.id.as_ref().and_then(|id| call::CallId::from_hex(id.as_bytes())) else {
+            return false;
+        };
+        cx.members.alive().iter().all(|node| node.cluster().read(cluster::State::live).get(id).is_none())
+    }
+
     /// Whether a prompt may replace a party's audio.
     pub fn is_playing(&self, now: Instant) -> bool {
         matches!(self.pending, Some((Order::Play(_), ..)))

@@ -9,7 +9,8 @@ use super::legs::Leg;
 use super::{Context, Conversation, restrictions};
 use crate::conversations::numbers::Number;
 use crate::conversations::oracle::{
-    CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PRICED, RECORDER, Recording, judge_prices, millionths,
+    CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PAUSED, PRICED, RECORDER, Recording, judge_prices,
+    millionths,
 };
 use crate::conversations::parties::{Receiver, Recorder};
 use crate::conversations::script::Feature;
@@ -39,6 +40,11 @@ pub(in crate::conversations) fn judge_records(
         records.iter().filter(|record| is_named(record) || is_linked(record)).collect();
     for record in &records {
         tracing::debug!(call = conversation.call_number(), %record);
+    }
+    if records.is_empty() && was_admitted_without_majority(conversation, cx) {
+        conversation.verdict.violations.retain(|(_, clause, _)| *clause == PAUSED);
+        conversation.verdict.exceptions.insert(Exception::EmergencyWithoutMajority);
+        return;
     }
     let context = conversation.circumstances(cx);
     let legs: Vec<CarrierLeg> =
@@ -83,6 +89,13 @@ pub(in crate::conversations) fn judge_records(
         }
     };
     conversation.copies.judge(conversation.script.id, &copies, &context, explain, &mut conversation.verdict);
+}
+
+/// Whether a node may have carried an emergency call without a commit. Such a call ends with its node, and has no record.
+fn was_admitted_without_majority(conversation: &Conversation, cx: &Context<'_>) -> bool {
+    let answered = conversation.legs.first().and_then(|leg| leg.phone.answered);
+    conversation.has(Feature::Emergency)
+        && answered.is_some_and(|at| cx.effects.any_took_none(conversation.began, at))
 }
 
 fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Option<CarrierLeg> {

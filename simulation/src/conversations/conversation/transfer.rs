@@ -385,6 +385,7 @@ fn switch_route(conversation: &mut Conversation, cx: &Context<'_>) {
     let Some(mut route) = transfer.route.take() else { return };
     if transfer.transferor.is_some() {
         conversation.transferred_at = Some(cx.now);
+        conversation.was_transferred_in_pause |= conversation.orders.may_be_paused();
     } else {
         route.follows_flow = true;
         conversation.is_redirected_by_order = true;
