@@ -100,6 +100,12 @@ impl<'a> Leg<'a> {
         self.dialog(|dialog| dialog.is_refusal_acknowledged)
     }
 
+    /// Whether the connection of its last received message is still open.
+    pub fn is_connected(self) -> bool {
+        let last = self.last();
+        self.agent(|agent, _| agent.is_connected(&last))
+    }
+
     /// Whether it has received a 100, which is not among its messages either.
     pub fn is_trying(self) -> bool {
         self.dialog(|dialog| dialog.is_trying)

@@ -8,6 +8,8 @@ mod clocks;
 mod contact_centre;
 mod dialling;
 mod dns;
+mod emergency_callbacks;
+mod emergency_codecs;
 mod hunting;
 mod instructions;
 mod kernel_relay;

@@ -62,6 +62,61 @@ fn the_only_customer_may_use_all_ports_but_those_for_emergency_calls() {
 }
 
 #[test]
+fn the_video_of_an_emergency_call_takes_no_reserved_ports() {
+    const OFFER: &str = "m=audio PORT RTP/AVP 8\nm=video 5000 RTP/AVP 31";
+    const ANSWER: &str = "m=audio PORT RTP/AVP 8\nm=video 0 RTP/AVP 31";
+    let ladder = cluster();
+    let [pbx, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
+    pbx.invite("112").media(OFFER).send();
+    let with_video = carrier.is_called().responds(180).first();
+    assert!(with_video.body().contains("m=video") && !with_video.body().contains("m=video 0 "));
+    assert_eq!(fill(carrier, SHOP).len(), 14);
+
+    for _ in 0..2 {
+        let caller = pbx.invite("112").media(OFFER).send();
+        let callee = carrier.is_called().with("m=video 0 ");
+        callee.response(200).media(ANSWER).send().is_acknowledged_by(caller);
+        caller.request("INVITE").media(&OFFER.replace("AVP 8", "AVP 8 0")).send();
+        callee
+            .receives("INVITE")
+            .with("m=video 0 ")
+            .response(200)
+            .media(ANSWER)
+            .send()
+            .is_acknowledged_by(caller);
+        caller.talks_with(callee);
+    }
+}
+
+#[test]
+fn new_connections_beyond_the_limit_spare_that_of_an_emergency_call() {
+    let resources = "
+        trunk = [{ name = 'shop', access.networks = ['192.0.2.0/24'], caller_ids = ['+14155551234'] }]
+        gateway = [{ name = 'carrier', targets = ['sip:198.51.100.1:5060'] }]";
+    let ladder = Ladder::configured(1, resources, |mut config| {
+        config.streams.connections_max = 0;
+        config
+    });
+    let flood = |first: u8| {
+        for host in first..first + 70 {
+            ladder.tcp(&format!("192.0.2.{host}")).request("OPTIONS", "ping").send().receives(200);
+        }
+    };
+    let (pbx, carrier) = (ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1"));
+    let caller = pbx.calls("112");
+    let callee = carrier.answers(caller);
+    flood(10);
+    assert!(caller.is_connected());
+
+    ladder.take_over();
+    pbx.disconnects();
+    caller.request("INVITE").media("m=audio PORT RTP/AVP 8\na=sendonly").send();
+    callee.receives("INVITE").answers(caller);
+    flood(100);
+    assert!(caller.is_connected());
+}
+
+#[test]
 fn waiting_callers_leave_a_quarter_of_the_ports_to_other_customers() {
     let ladder = cluster();
     ladder.add(&customer("cafe", CAFE, "192.0.2.2"));
