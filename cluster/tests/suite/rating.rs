@@ -56,7 +56,9 @@ fn a_record_has_its_price_from_the_version_on_that_rates_and_a_snapshot_keeps_it
 #[test]
 fn a_rate_in_dialled_form_comes_first_from_version_16_on() {
     let mut bench = Bench::new();
-    bench.apply(vec![Command::RaiseVersion(15)]);
+    bench.supports = 16;
+    bench.boot(2);
+    assert_eq!(bench.apply(vec![Command::RaiseVersion(15)]), [Outcome::Done]);
     let tariff = tariff_in_euros("nl", [60, 60], &[("06", "0.1", "0"), ("+3161", "0.2", "0")]);
     bench.put(vec![tariff, trunk("t", |t| t.tariff = Some(name("nl"))), gateway("g", None)]);
     let call_mobile = |bench: &mut Bench, n| {
@@ -76,7 +78,7 @@ fn a_rate_in_dialled_form_comes_first_from_version_16_on() {
     assert_eq!(call_mobile(&mut bench, 1).as_deref(), Some("0.2"));
     restore(&mut bench);
     assert_eq!(call_mobile(&mut bench, 2).as_deref(), Some("0.2"));
-    bench.apply(vec![Command::RaiseVersion(16)]);
+    assert_eq!(bench.apply(vec![Command::RaiseVersion(16)]), [Outcome::Done]);
     assert_eq!(call_mobile(&mut bench, 3).as_deref(), Some("0.1"));
     restore(&mut bench);
     assert_eq!(call_mobile(&mut bench, 4).as_deref(), Some("0.1"));

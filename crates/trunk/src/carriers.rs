@@ -7,9 +7,9 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::country::calling_code;
-use crate::dial_plan::{NationalPlan, is_service_number};
+use crate::dial_plan::NationalPlan;
 use crate::name::Name;
-use crate::number::{digits_after, is_dialled_form};
+use crate::number::{digits_after, is_dialled_form, is_service_number};
 use crate::rating::{Charged, Rated};
 use crate::resource::{Gateway, Money, Tariff};
 use crate::resources::Resources;
@@ -43,12 +43,14 @@ pub(crate) struct Routed<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Prefixes {
     All,
-    /// For a long number: all but those that are service numbers, such as 911.
-    Long,
+    /// For a long number: all but service numbers such as 911, and the emergency numbers of this country.
+    Long(Option<&'static NationalPlan>),
     /// For a short number: all but calling codes without their plus, such as 91.
     Short,
-    /// Those that were written for this short number.
+    /// Those that were written for a group of short numbers, such as 11. An international prefix such as 00 was not.
     Dedicated,
+    /// The number itself.
+    Exact,
 }
 
 impl Prefixes {
@@ -56,9 +58,13 @@ impl Prefixes {
         let is_calling_code = || prefix != number && calling_code(prefix).is_some();
         match self {
             Prefixes::All => true,
-            Prefixes::Long => !is_service_number(prefix),
+            Prefixes::Long(plan) => {
+                let is_emergency = |plan: &NationalPlan| plan.emergency_numbers().any(|own| own == prefix);
+                !is_service_number(prefix) && (!plan.is_some_and(is_emergency) || is_calling_code())
+            }
             Prefixes::Short => !is_calling_code(),
-            Prefixes::Dedicated => prefix.len() >= 2 && !is_calling_code(),
+            Prefixes::Dedicated => prefix.len() >= 2 && !prefix.starts_with('0') && !is_calling_code(),
+            Prefixes::Exact => prefix == number,
         }
     }
 }
@@ -333,7 +339,7 @@ impl<T> PrefixTable<T> {
         // Only the whole country's entry counts: 112 is not a number in +491.
         if let Some((prefix, value)) =
             routed.country.and_then(|plan| self.table.get_key_value(&format!("+{}", plan.code)))
-            && routed.prefixes != Prefixes::Dedicated
+            && !matches!(routed.prefixes, Prefixes::Dedicated | Prefixes::Exact)
         {
             found.push(Match { prefix, form: Form::Other, digits_left: to.len(), value });
         }

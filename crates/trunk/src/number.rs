@@ -140,6 +140,14 @@ pub(crate) fn is_dialled_form(prefix: &str) -> bool {
     !prefix.starts_with('+') && !may_begin_a_number(prefix)
 }
 
+/// Whether digits without a plus stand for a service, not for the start of long numbers: 112, 999, 988, or a North American
+/// code from 211 to 911. Other short numbers, such as 190 or 1345, are also common prefixes.
+///
+/// Stored prices depend on this list, so a change needs a new [`Matching`](crate::Matching).
+pub(crate) fn is_service_number(digits: &str) -> bool {
+    matches!(digits.as_bytes(), b"112" | b"988" | b"999" | [b'2'..=b'9', b'1', b'1'])
+}
+
 /// A number as people write it, without its spaces, punctuation and `(0)`: `+31 (0)20 555-0101` is `+31205550101`.
 pub fn compact(written: &str) -> Cow<'_, str> {
     let is_separator = |c: char| {

@@ -106,7 +106,7 @@ impl<'a> Gate<'a> {
         let prefixes = match called.kind {
             NumberKind::Emergency | NumberKind::Short { .. } => Prefixes::Short,
             NumberKind::Extension => Prefixes::All,
-            NumberKind::Public => Prefixes::Long,
+            NumberKind::Public => Prefixes::Long(crate::DialPlan::new(self.0, trunk).country()),
         };
         self.0.carriers_of(
             trunk.tenant.as_ref(),

@@ -6,8 +6,7 @@ use smallvec::SmallVec;
 use smol_str::SmolStr;
 
 use crate::country::calling_code;
-use crate::dial_plan::is_service_number;
-use crate::number::is_extension;
+use crate::number::{is_extension, is_service_number};
 use crate::rating::{Matching, Rated};
 use crate::tariff::Rate;
 

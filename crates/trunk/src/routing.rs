@@ -322,7 +322,7 @@ impl<'a> Routing<'a> {
 
     /// The same as its CDR will be rated. While an older node is a member, no canonical number is stored.
     pub(crate) fn billed_leg(self, called: &'a Called) -> Rated<'a> {
-        let call = self.leg(called);
+        let call = Rated { matching: self.bindings.matching(), ..self.leg(called) };
         if call.canonical.is_none() || self.bindings.has_ratings() {
             call
         } else {

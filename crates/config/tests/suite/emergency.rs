@@ -14,9 +14,9 @@ fn warnings(trunk: &str, number: &str, rest: &str) -> Vec<String> {
 #[test]
 fn the_warning_names_the_numbers_of_the_trunks_country() {
     assert_eq!(
-        warnings("", "+33142345678", ""),
-        ["f:2:8: warning: trunk `pbx` can't make emergency calls to 15, 17, 18 \
-          (set country = \"FR\", or add [emergency] with these `numbers` and its `gateways`)"]
+        warnings("", "+33142345678", "prefixes = ['112']"),
+        ["f:2:8: warning: trunk `pbx` can't make emergency calls to 15, 17, 18, 191, 196 \
+          (add [emergency] with these `numbers` and its `gateways`)"]
     );
 }
 
@@ -25,13 +25,14 @@ fn it_comes_only_if_a_number_is_unreachable() {
     const NZ: &str = "+6493001234";
     const NL: &str = "+31201234567";
     for (trunk, number, rest, expected) in [
-        ("", NZ, "", 1),
+        ("", NZ, "", 0),
+        ("", NZ, "prefixes = ['+61']", 1),
         ("country = 'NZ'", NZ, "", 0),
         ("", NZ, "[emergency]\nnumbers = ['111']", 0),
-        ("", NZ, "[emergency]\nnumbers = ['112']\ngateways = ['carrier']", 1),
+        ("", NZ, "[emergency]\nnumbers = ['112']\ngateways = ['carrier']", 0),
         ("identity.number_format = '+e164'", NL, "", 0),
-        ("", "+4930123456", "[emergency]\nnumbers = ['112']", 1),
-        ("", NL, "prefixes = ['+31']", 1),
+        ("", "+4930123456", "prefixes = ['112']", 1),
+        ("", NL, "prefixes = ['+31']", 0),
         ("country = 'NL'", NL, "prefixes = ['+31']", 0),
         ("", NL, "tenant = 'other'\n[[tenant]]\nname = 'other'", 1),
         ("", NL, "[[number]]\ne164 = '+112'\ntrunk = 'pbx'", 1),

@@ -89,6 +89,7 @@ fn thirty_calls_cost_what_was_calculated_by_hand() {
             caller,
             at: parse_time(at).unwrap(),
             lasted_ms: ms.parse().ok(),
+            matching: trunk::Matching::default(),
         };
         let price = deck.price(call).unwrap();
         let found = [

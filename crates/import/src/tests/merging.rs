@@ -21,6 +21,7 @@ fn price(tariff: &Tariff, to: &str, time: &str) -> Option<String> {
         caller: "",
         at: at(time),
         lasted_ms: None,
+        matching: trunk::Matching::default(),
     }) {
         Charged::By(rate) => Some(rate.per_minute.to_string()),
         _ => None,

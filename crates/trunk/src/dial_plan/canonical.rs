@@ -73,8 +73,12 @@ pub(super) fn suspected(number: &str, plan: Option<&NationalPlan>) -> Vec<String
         readings.push(number.to_owned());
     }
     if let Some(plan) = plan {
-        // North America calls through the operator by 01 abroad, and by 0 at home.
-        readings.extend(number.strip_prefix("01").filter(|_| plan.code == "1").map(str::to_owned));
+        if plan.code == "1" {
+            // North America calls through the operator by 01 abroad, and by 0 at home, also behind a carrier's code.
+            let rest = number.get(CODE_DIGITS_MAX..).filter(|_| number.starts_with("101")).unwrap_or(number);
+            readings.extend(rest.strip_prefix("01").map(str::to_owned));
+            readings.extend(rest.strip_prefix('0').map(|_| plan.with_code(rest)));
+        }
         readings.extend(plan.behind_international_prefixes(number).map(str::to_owned));
         if number.starts_with('0') || plan.without_prefix(number).is_some() {
             readings.push(plan.with_code(number));

@@ -73,7 +73,9 @@ impl<'a> DialPlan<'a> {
             Dialled::Number { digits, .. } => {
                 let known =
                     |digits: &str| find(listed(self.resources), digits).or_else(|| self.unlisted(digits));
-                known(digits).or_else(|| known(self.without_outside_line(digits)?))?
+                known(digits)
+                    .or_else(|| known(self.without_outside_line(digits)?))
+                    .or_else(|| known(self.without_national_caller_id_code(digits)?))?
             }
             Dialled::Service(urn) if listed(self.resources).any(|service| is_service(urn, service)) => urn,
             // If the list has numbers only, assume that the carriers accept numbers only.
@@ -81,6 +83,16 @@ impl<'a> DialPlan<'a> {
             Dialled::Service(_) | Dialled::Name(_) | Dialled::Nonsense => return None,
         };
         Some(number.to_owned())
+    }
+
+    /// A short number without the digits by which the trunk's `country` hides or shows the caller ID.
+    fn without_national_caller_id_code(self, digits: &str) -> Option<&str> {
+        let codes = match self.country()?.country {
+            "GB" => ["141", "1470"],
+            "JP" => ["184", "186"],
+            _ => return None,
+        };
+        codes.into_iter().find_map(|code| digits.strip_prefix(code)).filter(|_| !self.has_extension(digits))
     }
 
     /// An emergency number that `[emergency]` does not list: one of the trunk's country, or 112 or 911, which always count
@@ -186,8 +198,8 @@ impl<'a> DialPlan<'a> {
         };
         let tenant = self.trunk.tenant.as_ref();
         let is_own = |gateway: &&Gateway| gateway.tenant.is_some();
-        let (own_specific, specific): (Vec<_>, Vec<_>) =
-            find(tenant, Prefixes::Dedicated).into_iter().partition(is_own);
+        let made_for_it = find(tenant, Prefixes::Exact).into_iter().chain(find(tenant, Prefixes::Dedicated));
+        let (own_specific, specific): (Vec<_>, Vec<_>) = made_for_it.partition(is_own);
         let (own_general, general): (Vec<_>, Vec<_>) =
             find(tenant, Prefixes::Short).into_iter().partition(is_own);
         let mut gateways: Vec<&Gateway> = Vec::new();
@@ -199,18 +211,6 @@ impl<'a> DialPlan<'a> {
         // A carrier for a calling code that the number happens to begin with is better than none.
         if gateways.is_empty() { find(tenant, Prefixes::All) } else { gateways }
     }
-}
-
-/// Whether digits without a plus stand for a service rather than for the start of international numbers: an emergency
-/// number of any country, or a North American code such as 211. Those that are only a calling code do not.
-pub(crate) fn is_service_number(digits: &str) -> bool {
-    if !(2..=4).contains(&digits.len()) || digits.starts_with(['0', '+']) {
-        return false;
-    }
-    let is_north_american = digits.len() == 3 && (digits.ends_with("11") || digits == "988");
-    is_north_american
-        || calling_code(digits).is_none()
-            && NationalPlan::all().any(|plan| plan.emergency_numbers().any(|number| number == digits))
 }
 
 /// Whether some trunk may have this plan: by `country`, by its default caller ID or by its numbers.

@@ -18,7 +18,6 @@ use crate::settings::NumberFormat;
 
 pub use called::{Called, NumberKind};
 pub(crate) use canonical::without_surplus_digits;
-pub(crate) use emergency::is_service_number;
 use national::Reading;
 pub use national::{NationalPlan, without_trunk_zero};
 use numbering::Numbering;
@@ -81,7 +80,7 @@ impl<'a> DialPlan<'a> {
 
     /// The `country` of the trunk or its tenant. Short numbers other than emergency numbers are never guessed from the
     /// caller ID, since they may be extensions.
-    fn country(self) -> Option<&'static NationalPlan> {
+    pub(crate) fn country(self) -> Option<&'static NationalPlan> {
         let of_tenant = || self.resources.tenants.get(self.trunk.tenant.as_ref()?)?.country.as_deref();
         NationalPlan::of(self.trunk.country.as_deref().or_else(of_tenant)?)
     }

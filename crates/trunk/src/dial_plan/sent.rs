@@ -4,8 +4,9 @@ use std::borrow::Cow;
 
 use super::canonical::{split_caller_id_code, with_plus, without_service_codes};
 use super::national::Reading;
-use super::numbering::Numbering;
+use super::numbering::{Numbering, is_valid_number};
 use super::{Called, DialPlan, NationalPlan, NumberKind};
+use crate::country::has_possible_length;
 use crate::settings::Identity;
 
 impl DialPlan<'_> {
@@ -18,7 +19,8 @@ impl DialPlan<'_> {
             return Some(dialled);
         }
         let canonical = called.international()?;
-        let number = Carrier(carrier).write(canonical)?;
+        let write = |number: &str| Carrier(carrier).write(number);
+        let number = write(canonical).or_else(|| write(&without_mexican_mobile_digit(canonical)?))?;
         Some(Cow::Owned(format!("{}{number}", split_caller_id_code(&called.number).0)))
     }
 
@@ -38,7 +40,8 @@ impl DialPlan<'_> {
 
     fn is_read_rightly(self, sent: &str, called: &Called, carrier: Carrier<'_>) -> bool {
         if called.kind != NumberKind::Public {
-            return true;
+            // Without its calling code, +1 411 would be a service that has a price of its own.
+            return !carrier.omits_code_of(&called.number);
         }
         let sent = without_service_codes(sent);
         let Some(canonical) = called.international() else {
@@ -47,9 +50,12 @@ impl DialPlan<'_> {
                 (Some(theirs), Some(ours)) => theirs.code == ours.code,
                 (theirs, _) => theirs.is_some(),
             };
-            return carrier
-                .read(sent)
-                .is_none_or(|number| is_at_home() || called.suspected.contains(&number));
+            return match carrier.read(sent) {
+                Some(number) => is_at_home() || called.suspected.contains(&number),
+                None => {
+                    carrier.plan().zip(self.country()).is_none_or(|(theirs, ours)| theirs.code == ours.code)
+                }
+            };
         };
         if without_service_codes(&called.number) == canonical {
             return sent == canonical || carrier.write(canonical).is_some_and(|written| written == sent);
@@ -57,9 +63,28 @@ impl DialPlan<'_> {
         match carrier.read(sent) {
             Some(number) => number == canonical,
             // A carrier that asks for no form is taken to read numbers as the trunk dials them.
-            None => carrier.rules().next().is_none(),
+            None => {
+                carrier.rules().next().is_none()
+                    && !is_another_number(sent, without_service_codes(&called.number), canonical)
+            }
         }
     }
+}
+
+/// A Mexican mobile number without the 1 that it had until 2019. Its national form never has that digit.
+fn without_mexican_mobile_digit(canonical: &str) -> Option<String> {
+    canonical
+        .strip_prefix("+521")
+        .filter(|national| national.len() == 10)
+        .map(|national| format!("+52{national}"))
+}
+
+/// Whether a rule for the dialled form has made an international number that is not the canonical one, as `"0" = "31"` does
+/// of a German number. One that only adds or removes leading digits has not.
+fn is_another_number(sent: &str, dialled: &str, canonical: &str) -> bool {
+    let digits = canonical.trim_start_matches('+');
+    let is_same = sent.ends_with(dialled) || sent.ends_with(digits) || digits.ends_with(sent);
+    !is_same && ["", "00", "011"].iter().filter_map(|prefix| sent.strip_prefix(prefix)).any(is_valid_number)
 }
 
 /// How a carrier reads numbers, as far as its settings show.
@@ -104,7 +129,11 @@ impl<'a> Carrier<'a> {
             }
             _ if national.is_some_and(|national| plan.has_first_digits(national)) => {
                 let abroad = plan.behind_international_prefixes(sent).next();
-                abroad.map(|digits| format!("+{digits}")).or(by_rule)
+                // Without a national prefix, too few digits are a local number.
+                let is_whole = |number: &String| {
+                    !is_prefix_omitted || has_possible_length(number.trim_start_matches('+'), false)
+                };
+                abroad.map(|digits| format!("+{digits}")).or(by_rule.filter(is_whole))
             }
             _ => None,
         }
@@ -119,7 +148,16 @@ impl<'a> Carrier<'a> {
     /// The country whose numbers it gets, or sends, in national form.
     fn plan(self) -> Option<&'static NationalPlan> {
         let received = self.0.dial_prefixes.iter().map(|(form, prefix)| (prefix.as_str(), form.as_str()));
-        self.rules().chain(received).find_map(national_plan)
+        // Only North America calls abroad by 011.
+        let north_american =
+            || self.rules().find(|rule| *rule == ("+", "011")).and(NationalPlan::of_code("1"));
+        self.rules().chain(received).find_map(national_plan).or_else(north_american)
+    }
+
+    /// Whether it gets this number without its calling code, and with no national prefix in its place.
+    fn omits_code_of(self, number: &str) -> bool {
+        let omits = |(prefix, form): &(&str, &str)| form.is_empty() && number.starts_with(prefix);
+        self.rules().filter(omits).any(|rule| national_plan(rule).is_some())
     }
 }
 

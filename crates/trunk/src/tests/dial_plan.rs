@@ -275,6 +275,8 @@ fn an_uncertain_reading_refuses_a_call_but_never_prices_it() {
         ("GB", "141005352345678", "1410031612345678"),
         ("US", "10102880115352345678", "101028801131612345678"),
         ("US", "101028818765551234", "101028812025550100"),
+        ("US", "1010288015352345678", "10102880131612345678"),
+        ("US", "101028808765551234", "101028802025550100"),
         ("ES", "8031234561", "9123456781"),
     ] {
         let resources = resources(
@@ -431,6 +433,9 @@ fn a_service_urn_becomes_the_number_of_that_service() {
         ("AU", "sos", "000"),
         ("KR", "sos.ambulance", "119"),
         ("NL", "sos.fire", "112"),
+        ("DE", "sos.police", "110"),
+        ("DE", "sos.fire", "112"),
+        ("FR", "sos.ambulance", "15"),
         ("US", "sos.poison", "911"),
     ] {
         let called = format!("urn:service:{service}");
@@ -476,6 +481,17 @@ fn an_emergency_number_takes_the_gateway_that_was_made_for_it() {
     ] {
         assert_eq!(route(&with_country("US", more), "911"), expected);
     }
+    for (country, number, wider) in [("AU", "000", "00"), ("NL", "112", "11")] {
+        let resources = with_country(country, vec![carrier("sos", &[number]), route_to("any", &[wider])]);
+        assert_eq!(route(&resources, number), format!("!{number}@sos {number}@any"));
+    }
+    let brazil = with_country("BR", vec![carrier("sos", &["190", "193"])]);
+    assert_eq!(route(&brazil, "1932345678"), "1932345678@any");
+    for (country, dialled, expected) in [("JP", "184110", "!110@any"), ("GB", "141999", "!999@any")] {
+        assert_eq!(route(&with_country(country, vec![]), dialled), expected);
+    }
+    let chicago = with_country("US", vec![carrier("chicago", &["1312"])]);
+    assert_eq!(route(&chicago, "13125550100"), "13125550100@chicago 13125550100@any");
     let resources = with_country("US", vec![carrier("e911", &["911"]), carrier("iran", &["98"])]);
     assert_eq!(
         ["911123456789", "988"].map(|called| route(&resources, called)),
@@ -496,6 +512,8 @@ fn a_rate_for_a_short_number_prices_no_long_one_nor_the_reverse() {
     assert_eq!(price(&["+1", "211"], "+211912345678", Matching::ByForm), "");
     assert_eq!(price(&["+1", "211"], "211", Matching::ByForm), "211");
     assert_eq!(price(&["1", "211"], "+211912345678", Matching::ByForm), "211", "no prefix has a plus");
+    assert_eq!(price(&["+1", "1345"], "+13455551234", Matching::ByForm), "1345");
+    assert_eq!(price(&["+61", "190"], "1902123456", Matching::ByForm), "190");
     assert_eq!(price(&["1", "41"], "411", Matching::ByForm), "");
     assert_eq!(price(&["+1", "211"], "+211912345678", Matching::Specific), "211", "as release 0.4 has it");
 }
@@ -554,6 +572,13 @@ fn a_carrier_gets_a_form_that_it_reads_as_the_checked_number() {
         ("US", &[("+", "")], "2025550100", "12025550100"),
         ("US", &[("+", "")], "5550100", "refused"),
         ("US", &[], "2025550100", "2025550100"),
+        ("DE", &dutch, "23456789", "refused"),
+        ("MX", &[("+52", ""), ("+", "00")], "+5215512345678", "5512345678"),
+        ("US", &[("+", "011")], "2025550100", "2025550100"),
+        ("US", &[("+1", ""), ("+", "011")], "+1411", "refused"),
+        ("US", &[("+1", ""), ("+", "011")], "+19761234", "refused"),
+        ("NL", &[("00", ""), ("0", "31")], "0301234567", "31301234567"),
+        ("DE", &[("00", ""), ("0", "31")], "0301234567", "+49301234567"),
     ] {
         let mut gateway = gateway("any", "sip:any.example.net", &[]);
         gateway.settings.identity.sent_prefixes =
