@@ -160,6 +160,8 @@ pub enum Command {
     DeletePrompt(PromptKey),
     /// Changes users or sessions. Since version 14.
     User(Box<crate::UserOrder>),
+    /// Updates the TCP connections of a home. Since version 16.
+    Connections(Box<crate::ConnectionUpdate>),
 }
 
 impl Command {
@@ -171,6 +173,7 @@ impl Command {
                 1 + (crate::codec::size(self) >> 13)
             }
             Command::Shard(command) => command.weight(),
+            Command::Connections(update) => 1 + ((update.opened.len() + update.closed.len()) >> 8),
             Command::Blocklist(change) => 1 + ((change.add.len() + change.remove.len()) >> 9),
             _ => 1,
         }
@@ -207,6 +210,7 @@ impl Command {
             | Command::Register(_)
             | Command::RegistrationUpdate(_)
             | Command::Health(_)
+            | Command::Connections(_)
             | Command::Sink(_)
             | Command::Shard(_)
             | Command::Orders(_)

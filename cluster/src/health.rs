@@ -56,4 +56,8 @@ pub struct Watched {
     pub epoch: Epoch,
     /// The node that holds the home.
     pub node: NodeId,
+    /// Whether it is the address of a registered account, which is probed only from the home of its REGISTER.
+    pub is_account: bool,
+    /// When that account last registered, if that was after it went down.
+    pub returned_at: Option<WallTime>,
 }

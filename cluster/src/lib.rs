@@ -14,6 +14,7 @@ mod certificate;
 mod cluster;
 pub mod codec;
 pub mod command;
+mod connections;
 pub mod detector;
 mod dispatch;
 mod enrolment;
@@ -55,6 +56,7 @@ pub use command::{
     Batch, Boot, Booted, Command, DrainedUntil, Encoding, FloatingHome, Held, NodePlacement, Outcome,
     Refused, Stamped, Verdict,
 };
+pub use connections::{Connection, ConnectionUpdate};
 pub use dispatch::FrameSink;
 pub use enrolment::{OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate};
 pub use health::{Down, Turn, Turned, Watched};

@@ -201,6 +201,7 @@ fn plain(command: &Command) -> &'static str {
         Command::Balance(_) => "balance",
         Command::Access(_) => "access",
         Command::User(_) => "user",
+        Command::Connections(_) => "connections",
         Command::Edit(_) => "edit",
         Command::Certificate(_) => "certificate",
         Command::NodePlacement(_) => "seat",

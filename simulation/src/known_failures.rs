@@ -34,14 +34,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[Kind::ClockWrong],
     },
     KnownFailure {
-        name: "held-request-on-old-connection",
-        plans: &["bye-held-without-lease"],
-        invariant: "I-19",
-        texts: &["the request had waited for a lease"],
-        circumstances: &[],
-        faults: &[Kind::TcpHalfOpen],
-    },
-    KnownFailure {
         name: "wrong-clock-duration",
         plans: &["wrong-clock-duration"],
         invariant: "I-71",
@@ -418,14 +410,6 @@ pub const ALL: &[KnownFailure] = &[
         texts: &["a wrong duration is billed"],
         circumstances: &["cluster-changed"],
         faults: &[Kind::ClockJump],
-    },
-    KnownFailure {
-        name: "bye-on-old-connection",
-        plans: &["bye-on-old-connection"],
-        invariant: "I-19",
-        texts: &["call #999", "sends BYE", "is newer"],
-        circumstances: &[],
-        faults: &[Kind::TcpHalfOpen],
     },
 ];
 

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{Batch, BoxFuture, Clock, Datagrams, Listener, Network, Outgoing, Stream};
+use env::{Batch, BoxFuture, Clock, Datagrams, Listener, LostConnection, Network, Outgoing, Stream};
 use machine::{Instant, Rng};
 use tokio::sync::Notify;
 
@@ -522,6 +522,11 @@ impl Network for MemoryNetwork {
         // Use an ephemeral port: a host does not dial from its listening port.
         let from = self.wire.free_port(SocketAddr::new(from.ip(), 0));
         self.wire.clone().dial_stream(self.life.clone(), from, to)
+    }
+
+    fn reset(&self, connections: &[LostConnection]) -> io::Result<()> {
+        self.wire.reset_streams(&self.life, connections);
+        Ok(())
     }
 
     fn source_towards(&self, peer: SocketAddr) -> Option<IpAddr> {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{BoxFuture, Clock as _, Listener, Stream};
+use env::{BoxFuture, Clock as _, Listener, LostConnection, Stream};
 use machine::Instant;
 use machine::museum::planted;
 
@@ -25,6 +25,8 @@ use crate::sip_text::{SipText, Start, message_start};
 pub(crate) struct Backlog {
     streams: VecDeque<(Arc<Mutex<Line>>, SocketAddr, SocketAddr)>,
     waker: Option<Waker>,
+    /// Whether further attempts get no response.
+    ignores_attempts: bool,
 }
 
 /// A connection: both its directions.
@@ -45,6 +47,8 @@ enum State {
     Intact,
     /// Half-open: nothing arrives, and no error is raised. Holds the time of the first dropped bytes.
     Silent(Option<Instant>),
+    /// The node's end is gone, and no FIN has left. The machine that has its address resets the next segment.
+    Orphaned(LostConnection),
     Broken,
 }
 
@@ -119,7 +123,11 @@ impl Wire {
             let mut again = SYN_AGAIN;
             let backlog = loop {
                 self.clock.sleep_until(self.arrival()).await;
-                if let Some(backlog) = self.listener(destination) {
+                let listener = self.listener(destination);
+                let is_ignored = listener.as_ref().is_some_and(|backlog| lock(backlog).ignores_attempts);
+                if let Some(backlog) = listener
+                    && !is_ignored
+                {
                     break backlog;
                 }
                 if planted("unheld-address-refuses") {
@@ -127,7 +135,8 @@ impl Wire {
                 }
                 // A node's own address refuses the connection. An unheld floating address is silent, so the kernel
                 // resends the SYN after 1, 2, 4, 8 and 16 s (RFC 6298 §2, §5.5).
-                if node_at(to.ip()).is_some() || again > SYN_AGAIN * 16 {
+                if (node_at(to.ip()).is_some() && !is_ignored) || again > SYN_AGAIN * 16 {
+                    self.effects.refuse(self.clock.now(), from.ip());
                     return Err(io::ErrorKind::ConnectionRefused.into());
                 }
                 self.clock.sleep_until(self.clock.now() + again).await;
@@ -170,10 +179,40 @@ impl Wire {
         hit.count()
     }
 
+    /// A node provokes resets of connections. That reaches those whose other end is gone.
+    pub(crate) fn reset_streams(self: &Arc<Wire>, life: &Life, connections: &[LostConnection]) {
+        let lines = lock(&self.lines).living();
+        for line in lines {
+            let State::Orphaned(lost) = lock(&line).state else { continue };
+            if connections.contains(&lost) && !life.is_over() && self.guards.has(life.node(), lost.local.ip())
+            {
+                self.reset_when_held(self.arrival(), Arc::downgrade(&line));
+            }
+        }
+    }
+
+    /// Resets an orphaned connection at the first retransmission that a machine with its address receives.
+    fn reset_when_held(self: &Arc<Wire>, at: Instant, line: Weak<Mutex<Line>>) {
+        let wire = Arc::downgrade(self);
+        let retransmit = move || {
+            let (Some(wire), Some(shared)) = (wire.upgrade(), line.upgrade()) else { return };
+            let mut orphan = lock(&shared);
+            let State::Orphaned(lost) = orphan.state else { return };
+            if wire.guards.receiver_of(lost.local.ip()) == Some(None) {
+                wire.reset_when_held(at + RETRANSMISSION, line);
+            } else {
+                orphan.breaks(&wire);
+            }
+        };
+        self.schedule(at, Box::new(retransmit));
+    }
+
     /// A piece of a stream arrives.
     pub(crate) fn piece(&self, line: &Mutex<Line>, side: usize, bytes: &[u8]) {
         let mut line = lock(line);
-        if line.state != State::Intact {
+        // What a node had sent before it lost its address still arrives.
+        let is_for_peer = matches!(line.state, State::Orphaned(lost) if lost.is_inbound == (side == 0));
+        if line.state != State::Intact && !is_for_peer {
             if let Some(number) = SipText::read(bytes).and_then(|message| message.number) {
                 self.effects.lose(number);
             }
@@ -282,14 +321,25 @@ impl MemoryStream {
 
     /// Records dropped bytes. A kernel gives up a connection whose bytes stay unacknowledged.
     fn swallow(&self, line: &mut Line, bytes: &[u8]) {
+        let message = SipText::read(bytes);
+        let number = message.as_ref().and_then(|message| message.number);
+        if let Some(number) = number {
+            self.wire.effects.lose(number);
+            if self.life.node() == 0 && message.is_some_and(|message| message.start == Start::Request("BYE")) {
+                self.wire.effects.lose_bye(number);
+            }
+        }
+        if matches!(line.state, State::Orphaned(_)) {
+            self.wire.reset_when_held(self.wire.arrival(), Arc::downgrade(&self.line));
+            return;
+        }
         self.wire.effects.count(Kind::TcpHalfOpen);
         let now = self.wire.clock.now();
         let silent_since = if let State::Silent(Some(since)) = line.state { since } else { now };
-        if let Some(number) = SipText::read(bytes).and_then(|message| message.number) {
-            self.wire.effects.lose(number);
-            if self.life.node() != 0 {
-                self.wire.effects.miss(number, silent_since + USER_TIMEOUT);
-            }
+        if let Some(number) = number
+            && self.life.node() != 0
+        {
+            self.wire.effects.miss(number, silent_since + USER_TIMEOUT);
         }
         if line.state == State::Silent(None) {
             line.state = State::Silent(Some(now));
@@ -318,6 +368,17 @@ impl Drop for MemoryStream {
         // Received but unread bytes are lost with this end.
         line.harm(&self.wire);
         self.wire.effects.broke(line.serial);
+        if line.state == State::Intact
+            && !self.wire.guards.has(self.life.node(), self.local.ip())
+            && self.life.node() != 0
+        {
+            line.state = State::Orphaned(LostConnection {
+                local: self.local,
+                remote: self.remote,
+                is_inbound: self.side == 1,
+            });
+            return;
+        }
         let cargo = InTransit::End { line: self.line.clone(), side: 1 - self.side };
         self.launch(&mut line, cargo);
     }
@@ -425,10 +486,16 @@ impl Listener for MemoryListener {
             }
         }
     }
+
+    fn ignore_attempts(&mut self) {
+        lock(&self.backlog).ignores_attempts = true;
+    }
 }
 
 /// The initial SYN retransmission timeout.
 const SYN_AGAIN: Duration = Duration::from_secs(1);
+/// The interval at which a peer retransmits a segment.
+const RETRANSMISSION: Duration = Duration::from_millis(400);
 /// Within this time a node that closes the connections of a home has given up its address.
 const GIVES_UP: Duration = Duration::from_secs(1);
 /// As in production: unacknowledged bytes end a connection after this long.

@@ -111,6 +111,7 @@ impl State {
                 Outcome::Done
             }
             Command::User(order) => outcome(self.users.order(order, &self.resources)),
+            Command::Connections(update) => outcome(self.update_connections(batch.node, update)),
             Command::Orders(_) => Outcome::Refused(Refused::Stale),
             Command::Blocklist(change) => outcome(self.change_blocklist(change, deltas)),
         }

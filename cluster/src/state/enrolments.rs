@@ -134,6 +134,13 @@ impl State {
         all.filter_map(leads).min_by_key(|(it, _)| it.home != home)
     }
 
+    /// Whether the carrier's calls can arrive by a registration: its last REGISTER has succeeded, the binding has not
+    /// expired, and a node holds its home.
+    pub fn is_registered(&self, registration: &OutboundRegistration, now: ClusterTime) -> bool {
+        let is_held = self.home(registration.home).is_some_and(|home| home.holder.is_some());
+        registration.is_bound(now) && registration.status == Some(200) && is_held
+    }
+
     /// Whether a registration is claimed by the current holder of its home, so that no other node may make it.
     pub fn is_claimed(&self, it: &OutboundRegistration) -> bool {
         if planted("claim-outlives-its-home") {
@@ -174,8 +181,31 @@ impl State {
         chosen
     }
 
-    /// The nodes that count and stay, each with its homes: first those that move with their bindings when it dies.
+    /// The nodes from which registrations and probes may be sent, each with the homes for that. Peers know the cluster
+    /// by its floating homes, so the others are used only while no floating home is held.
     pub(super) fn seats_free(&self) -> Vec<Candidate> {
+        if self.version().prefers_floating_homes() {
+            let floating = self.floating_seats();
+            if !floating.is_empty() {
+                return floating;
+            }
+        }
+        self.all_seats()
+    }
+
+    /// The holders of floating homes. A drained one counts until its homes have moved.
+    fn floating_seats(&self) -> Vec<Candidate> {
+        let mut by_node: BTreeMap<NodeId, Vec<HomeId>> = BTreeMap::new();
+        for (id, home) in self.roster.homes() {
+            if let (Some(holder), Some(_)) = (home.holder, home.floating()) {
+                by_node.entry(holder).or_default().push(*id);
+            }
+        }
+        by_node.into_iter().map(|(node, homes)| Candidate { node, homes }).collect()
+    }
+
+    /// The nodes that count and stay, each with its homes: first those that move with their bindings when it dies.
+    fn all_seats(&self) -> Vec<Candidate> {
         let seat = |node: NodeId| {
             let held = || self.roster.homes().iter().filter(move |(_, home)| home.holder == Some(node));
             let floating = held().filter(|(_, home)| home.floating().is_some());

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use machine::WallTime;
 use record::{HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{Probed, SipTarget};
@@ -143,7 +144,21 @@ impl State {
     fn watch(&self, seats: &[Candidate], target: SipTarget, asked: ProbedTarget) -> Option<Watched> {
         let home = self.watcher(seats, &target, &asked)?;
         let held = self.home(home)?;
-        Some(Watched { target, probe: asked.how.probe, home, epoch: held.epoch, node: held.holder? })
+        Some(Watched {
+            is_account: asked.home.is_some(),
+            returned_at: self.returned_at(&target),
+            target,
+            probe: asked.how.probe,
+            home,
+            epoch: held.epoch,
+            node: held.holder?,
+        })
+    }
+
+    /// The time of the last REGISTER from a target that has been down since before it.
+    fn returned_at(&self, target: &SipTarget) -> Option<WallTime> {
+        let since = self.down(target)?.since;
+        self.bindings.at(target).map(|(_, binding)| binding.place.at).max().filter(|at| *at > since)
     }
 
     /// The home from which a target is probed: the one at which it registered, which may be the only one that its NAT

@@ -231,7 +231,10 @@ impl State {
             .map(|(id, _)| *id)
             .filter(|home| !self.has_calls(*home) && self.shards.claimed_at(*home).is_none())
             .collect();
-        unwanted.into_iter().for_each(|home| self.roster.set_home(home, None));
+        for home in unwanted {
+            self.roster.set_home(home, None);
+            self.connections.remove_home(home);
+        }
     }
 
     fn homes_of(&self, node: NodeId) -> Vec<HomeId> {

@@ -13,6 +13,7 @@ mod call_counts;
 mod calls;
 mod cdrs;
 mod certificate;
+mod connections;
 mod consistency;
 mod digest;
 mod emergency_callers;
@@ -86,6 +87,7 @@ pub struct State {
     slots: slots::Slots,
     windows: windows::AllWindows,
     emergency_callers: emergency_callers::EmergencyCallers,
+    connections: connections::Connections,
     invites: invites::Invites,
     cdrs: cdrs::Cdrs,
     bindings: bindings::Bindings,
@@ -421,6 +423,7 @@ impl State {
             self.calls.digest(),
             self.slots.digest(),
             self.emergency_callers.digest(),
+            self.connections.digest(),
             self.bindings.digest(),
             self.enrolments.digest(),
             self.health.digest(),

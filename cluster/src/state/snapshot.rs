@@ -102,6 +102,7 @@ enum Section {
     User(Arc<super::users::Row>),
     /// Since version 16.
     EmergencyCaller(Name, ClusterTime),
+    Connection(HomeId, crate::Connection),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -178,6 +179,7 @@ impl State {
             .chain(self.prompts.into_pieces().map(Section::Prompt))
             .chain(self.users.into_rows().map(Section::User))
             .chain(self.emergency_callers.into_rows().map(|(trunk, at)| Section::EmergencyCaller(trunk, at)))
+            .chain(self.connections.into_rows().map(|(home, ends)| Section::Connection(home, ends)))
             .chain(seats)
             .chain(Some(self.shards).filter(|it| *it != Shards::default()).map(Box::new).map(Section::Shards))
             .chain(sinks)
@@ -256,6 +258,7 @@ impl State {
                 Section::Pins(call, pins) => state.pins.put(call, pins),
                 Section::User(row) => state.users.put(row),
                 Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
+                Section::Connection(home, ends) => state.connections.insert(home, ends),
                 Section::Access(access) => state.access = *access,
                 Section::Certificate(certificate) => state.certificate = *certificate,
                 Section::Sinks(all, progress) => {

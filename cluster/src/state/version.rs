@@ -111,7 +111,11 @@ gates! {
     }
     FIFTH {
         /// Whether the time of each trunk's last emergency call is kept, so that a callback may exceed its limits.
-        admits_callbacks
+        admits_callbacks,
+        /// Whether `Command::Connections` can be proposed.
+        records_connections,
+        /// Whether registrations and probes use only floating homes, if a node holds one.
+        prefers_floating_homes
     }
 }
 

@@ -7,6 +7,7 @@ mod balances;
 mod callees;
 mod cdr_files;
 mod certificate;
+mod connections;
 mod crash;
 mod enrolments;
 mod frozen;

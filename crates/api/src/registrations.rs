@@ -246,7 +246,7 @@ fn outbound(node: &NodeHandle, caller: &Caller) -> Vec<Registration> {
     let row = |state: &Replicated, gateway: &Name, account: u8, it: &OutboundRegistration| Registration {
         name: it.username.clone(),
         direction: "out",
-        state: word(it, now),
+        state: word(state, it, now),
         status: it.status,
         trunk: None,
         gateway: Some(gateway.to_string()),
@@ -272,9 +272,9 @@ fn outbound(node: &NodeHandle, caller: &Caller) -> Vec<Registration> {
 }
 
 /// The state of an outbound registration: `registered`, `failed`, or `trying` until a response arrives.
-fn word(it: &OutboundRegistration, now: machine::ClusterTime) -> &'static str {
-    match it.status {
-        _ if it.is_bound(now) => "registered",
+fn word(state: &Replicated, registration: &OutboundRegistration, now: machine::ClusterTime) -> &'static str {
+    match registration.status {
+        _ if state.is_registered(registration, now) => "registered",
         None | Some(200) => "trying",
         Some(_) => "failed",
     }
@@ -288,7 +288,7 @@ pub(crate) fn with(node: &NodeHandle, gateway: &Gateway) -> Value {
         json!({
             "account": number,
             "name": account.username,
-            "registered": known.as_ref().is_some_and(|it| it.is_bound(now)),
+            "registered": known.as_ref().is_some_and(|known| node.cluster().read(|state| state.is_registered(known, now))),
             "status": known.as_ref().and_then(|it| it.status),
             "target": known.as_ref().and_then(|it| it.target.clone()),
             "contact": known.as_ref().map(|it| it.contact.clone()),

@@ -12,10 +12,12 @@ use crate::failure::{Failure, Result};
 /// Sets the interfaces of a node and of its floating homes.
 pub fn configure(config: &mut NodeConfig, file: &NodeFile) -> Result {
     config.local_networks.clone_from(&file.sip.local_networks);
+    config.tls_name = file.sip.tls_name.as_ref().map(ToString::to_string);
     config.tenant_networks.clone_from(&file.media.tenant_networks);
     for home in &file.homes {
         let network = HomeNetwork {
             advertise: home.advertised.host.as_ref().map(ToString::to_string),
+            tls_name: home.advertised.tls_name.as_ref().map(ToString::to_string),
             media_advertise: media_address(&home.advertised, home.address.addr())?,
             local_networks: home.advertised.local_networks.clone(),
             has_hook: home.hook.is_some(),
@@ -29,6 +31,7 @@ pub fn configure(config: &mut NodeConfig, file: &NodeFile) -> Result {
             home: it.home.clone(),
             listen: it.listen.iter().map(|listen| (listen.transport, listen.address)).collect(),
             advertise: it.advertised.host.as_ref().map(ToString::to_string),
+            tls_name: it.advertised.tls_name.as_ref().map(ToString::to_string),
             media: it.media,
             media_advertise: bound.map(|bound| media_address(&it.advertised, bound)).transpose()?.flatten(),
             local_networks: it.advertised.local_networks.clone(),

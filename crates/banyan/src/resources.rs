@@ -26,6 +26,7 @@ pub fn check(files: &[PathBuf], report: Report) -> Result {
             return Err(nothing_in(&sources));
         }
         checked.problems.extend(sources.iter().filter_map(certificates));
+        checked.problems.extend(sources.iter().flat_map(tls_contacts));
         let folder = checked.node.as_ref().map(NodeFile::prompts);
         checked.problems.extend(folder.iter().flat_map(|folder| prompts(&sources, folder)));
         checked.problems.extend(sources.iter().filter_map(authorities));
@@ -94,6 +95,14 @@ fn certificates(source: &Source) -> Option<Problem> {
     };
     let found = config::problem_at(source, &["sip", "tls", key], words)?;
     Some(Problem { severity, ..found })
+}
+
+/// Checks that the certificate of a node file covers its Contacts.
+fn tls_contacts(source: &Source) -> Vec<Problem> {
+    let Ok((node, _)) = config::read_node(source) else { return Vec::new() };
+    let warnings = crate::tls::uncovered_contacts(&node).into_iter();
+    let found = warnings.filter_map(|warning| config::problem_at(source, &["sip", "tls"], warning));
+    found.map(|problem| Problem { severity: Severity::Warning, ..problem }).collect()
 }
 
 /// Checks the audio files that flows play. Files on a remote node can't be checked.

@@ -121,6 +121,20 @@ pub fn check(files: &TlsSection) -> std::result::Result<Option<String>, Mistake>
     Ok(ends_soon(&Tls::new(&load(files)?, Arc::new(SystemClock::start()))?))
 }
 
+/// A warning for each host in our Contacts over TLS that the certificate does not cover.
+pub fn uncovered_contacts(file: &NodeFile) -> Vec<String> {
+    let Some(Ok(files)) = file.sip.tls.as_ref().map(load) else { return Vec::new() };
+    let Ok(tls) = Tls::new(&files, Arc::new(SystemClock::start())) else { return Vec::new() };
+    let uncovered = file.tls_contacts().into_iter().filter(|(_, host)| !tls.covers(host));
+    let warning = |(table, host)| {
+        format!(
+            "the certificate does not cover {host}, our Contact over TLS, so a peer that verifies it can't reconnect \
+             during a call; set tls_name in {table} to a name in the certificate"
+        )
+    };
+    uncovered.map(warning).collect()
+}
+
 /// The external account that `[sip.tls.acme]` names.
 pub fn external_account(section: &AcmeSection) -> Option<acme::ExternalAccount> {
     Some(acme::ExternalAccount { id: section.eab_id.clone()?, key_file: section.eab_key_file.clone()? })

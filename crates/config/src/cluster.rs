@@ -165,6 +165,15 @@ fn ports(file: usize, node: &NodeFile, home: &Home, table: &Node, problems: &mut
         let message = format!("home `{}` has no port", home.name);
         problems.error(file, &span, message, Some("udp:5060".to_owned()));
     }
+    let has_tls = |transport: Transport| transport == Transport::Tls;
+    if node.sip.listen.iter().any(|listen| has_tls(listen.transport))
+        && !home.sip.iter().any(|port| has_tls(port.transport))
+    {
+        let message =
+            format!("home `{}` has no TLS, so its calls can't use TLS with any PBX or carrier", home.name);
+        let hint = Some("add \"tls:5061\" to its `sip`".to_owned());
+        problems.warning(file, &table.span_at(&["sip"], None), message, hint);
+    }
     for (at, one) in home.sip.iter().enumerate() {
         let span = table.span_at(&["sip"], Some(at));
         let before = home.sip.get(..at).unwrap_or_default();

@@ -33,6 +33,8 @@ pub struct Interface {
 pub struct Advertised {
     /// The host for Via and Contact.
     pub host: Option<Host>,
+    /// The host for Via and Contact over TLS; absent: `host`.
+    pub tls_name: Option<Host>,
     /// The address in SDP; absent: that of `host`.
     pub media: Option<IpAddr>,
     /// Peers in these networks are told the bound addresses.
@@ -40,8 +42,13 @@ pub struct Advertised {
 }
 
 impl Advertised {
+    fn tls_host(&self) -> Option<&Host> {
+        self.tls_name.as_ref().or(self.host.as_ref())
+    }
+
     pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
         v.field("advertise", &mut self.host);
+        v.field("tls_name", &mut self.tls_name);
         v.field("media_advertise", &mut self.media);
         v.field("local_networks", &mut self.local_networks);
     }
@@ -72,6 +79,46 @@ impl Interface {
     /// The addresses that its sockets are bound to.
     pub fn ips(&self) -> impl Iterator<Item = IpAddr> {
         self.listen.iter().map(|it| it.address.ip()).chain(self.media)
+    }
+}
+
+impl NodeFile {
+    /// The hosts in Via and Contact over TLS, each with the table that sets it.
+    pub fn tls_contacts(&self) -> Vec<(String, String)> {
+        let mut contacts = Vec::new();
+        let mut add = |table: String, name: Option<&Host>, bound: Vec<IpAddr>| {
+            for address in bound {
+                let contact = (table.clone(), name.map_or_else(|| address.to_string(), ToString::to_string));
+                if !contacts.contains(&contact) {
+                    contacts.push(contact);
+                }
+            }
+        };
+        let secure = |sockets: &[Listen]| {
+            let secure = sockets.iter().filter(|listen| listen.transport == Transport::Tls);
+            secure.map(|listen| listen.address.ip()).collect()
+        };
+        // Peers of a cluster with floating homes are not told the nodes' own addresses.
+        if self.homes.is_empty() {
+            add(
+                "[sip]".to_owned(),
+                self.sip.tls_name.as_ref().or(self.sip.advertise.as_ref()),
+                secure(&self.sip.listen),
+            );
+        }
+        for home in
+            self.homes.iter().filter(|home| home.sip.iter().any(|port| port.transport == Transport::Tls))
+        {
+            add(format!("[[home]] `{}`", home.name), home.advertised.tls_host(), vec![home.address.addr()]);
+        }
+        for interface in &self.interfaces {
+            add(
+                format!("[[interface]] `{}`", interface.name),
+                interface.advertised.tls_host(),
+                secure(&interface.listen),
+            );
+        }
+        contacts
     }
 }
 

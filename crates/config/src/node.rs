@@ -69,6 +69,8 @@ pub struct SipSection {
     pub listen: Vec<Listen>,
     /// The host for Via and Contact, instead of the socket's address.
     pub advertise: Option<Host>,
+    /// The host for Via and Contact over TLS; absent: `advertise`.
+    pub tls_name: Option<Host>,
     /// Peers in these networks are told the bound addresses.
     pub local_networks: Vec<IpNet>,
     /// Digest realm and the domain of our URIs.
@@ -381,6 +383,7 @@ impl NodeFile {
             sip: SipSection {
                 listen: vec![listen(Transport::Udp, 5060), listen(Transport::Tcp, 5060)],
                 advertise: None,
+                tls_name: None,
                 local_networks: Vec::new(),
                 domain: "localhost".to_owned(),
                 unknown_sources: UnknownSources::Drop,
@@ -441,6 +444,7 @@ impl NodeFile {
         v.table("sip", |v| {
             v.field("listen", &mut self.sip.listen);
             v.field("advertise", &mut self.sip.advertise);
+            v.field("tls_name", &mut self.sip.tls_name);
             v.field("local_networks", &mut self.sip.local_networks);
             v.checked("domain", &mut self.sip.domain, rules::domain);
             v.field("unknown_sources", &mut self.sip.unknown_sources);

@@ -102,6 +102,20 @@ pub trait Listener: Send + 'static {
     fn local(&self) -> SocketAddr;
     /// The next connection.
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Box<dyn Stream>>>;
+    /// Drops further connection attempts without a response, so that their SYN is retransmitted to the next holder of
+    /// the address. A closed listener would refuse them.
+    fn ignore_attempts(&mut self) {}
+}
+
+/// A TCP connection that an earlier process had, and that its peer may still believe to be open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LostConnection {
+    /// Our address and port.
+    pub local: SocketAddr,
+    /// The peer's.
+    pub remote: SocketAddr,
+    /// Whether the peer has opened it.
+    pub is_inbound: bool,
 }
 
 /// A node's network.
@@ -121,5 +135,12 @@ pub trait Network: Send + Sync + 'static {
     /// The source address that the routing table gives for a peer. No packet is sent.
     fn source_towards(&self, _peer: SocketAddr) -> Option<std::net::IpAddr> {
         None
+    }
+    /// Makes the peers of these connections close them. Packets can be lost, so the caller repeats it.
+    ///
+    /// # Errors
+    /// The system does not allow that.
+    fn reset(&self, _connections: &[LostConnection]) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 }

@@ -139,7 +139,7 @@ impl FrameSink for ApplyListener {
 
     fn asked(&self, from: NodeId, bytes: Vec<u8>) {
         let Some(parts) = self.parts() else { return };
-        if !parts.refusals.asked(from, &bytes) {
+        if !parts.refusals.asked(from, &bytes) && !parts.calls.common.failed_hosts.receive(&bytes) {
             parts.reporter.asked(from, &bytes);
         }
     }

@@ -400,13 +400,7 @@ impl NodeHandle {
     pub async fn drain(&self, limit: Duration) {
         let parts = &self.parts;
         // Homes move first, with their calls. Each accepts new calls until it has moved.
-        let moved = async {
-            parts.site.cluster.drain().await;
-            while parts.site.cluster.to_yield().is_some_and(|home| !home.is_own)
-                && parts.keeper.share_homes().await
-            {}
-        };
-        if self.within(MOVE_MAX, moved).await.is_none() {
+        if self.move_homes(limit).await.is_none() {
             tracing::warn!("the homes could not be moved; is there a majority of the nodes?");
         }
         parts.site.readiness.drain();
@@ -422,6 +416,23 @@ impl NodeHandle {
         if calls.movable == 0 || !self.end_calls(calls.staying).await {
             self.end_calls(parts.calls.ids()).await;
         }
+    }
+
+    /// Gives the floating homes away, after a wait of at most `limit` for ringing calls. `None` if a commit is overdue.
+    async fn move_homes(&self, limit: Duration) -> Option<()> {
+        let (cluster, keeper) = (&self.parts.site.cluster, &self.parts.keeper);
+        self.within(MOVE_MAX, cluster.drain()).await?;
+        keeper.limit_ringing_wait(limit);
+        while let Some(home) = cluster.to_yield().filter(|home| !home.is_own) {
+            if keeper.waits_for_ringing(home.id) {
+                self.parts.site.sleep(DRAIN_POLL).await;
+            } else if !self.within(MOVE_MAX, keeper.share_homes()).await?
+                && !keeper.waits_for_ringing(home.id)
+            {
+                break;
+            }
+        }
+        Some(())
     }
 
     /// Hangs up the given calls. Returns whether the node has no calls at all shortly afterwards.
@@ -516,6 +527,7 @@ async fn housekeeping(parts: Arc<Parts>) {
     loop {
         parts.site.world.spawn.sleep_until(parts.site.now().next_tick(HOUSEKEEPING)).await;
         parts.responses.expire(parts.site.now());
+        parts.transport.expire();
         parts.keeper.share_homes().await;
         if !parts.keeper.has_departed() {
             let is_exhausted =

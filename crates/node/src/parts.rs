@@ -20,9 +20,11 @@ use crate::calls::emergency::EmergencyCalls;
 use crate::observe::unmatched::Unmatched;
 use crate::routing::account_registration::AccountRegistrations;
 use crate::routing::invite::Invites;
-use crate::routing::switch::{StreamSink, Switch};
+use crate::routing::stream_sink::StreamSink;
+use crate::routing::switch::Switch;
 use crate::sip::bindings::{ExpiringAddresses, RegisteredAddresses};
 use crate::sip::client_request::ClientRequests;
+use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::forwarding::Forwarding;
 use crate::sip::locator::Locator;
 use crate::sip::response_cache::ResponseCache;
@@ -81,7 +83,9 @@ impl Parts {
         } = base;
 
         let source_names = Arc::new(SourceNames::new(site.clone(), homes.clone(), locator.clone()));
-        let services = Services::new(site.clone(), homes.clone(), locator, requests, seal.clone());
+        let failed_hosts = calls.common.failed_hosts.clone();
+        let services =
+            Services::new(site.clone(), homes.clone(), locator, requests, seal.clone(), failed_hosts);
         let trunks = Arc::new(Trunks::new(services));
         let keeper = Arc::new(HomeKeeper {
             site: site.clone(),
@@ -168,6 +172,7 @@ impl Base {
             responses: responses.clone(),
             sessions: MediaSessions::default(),
             directory: Mutex::default(),
+            failed_hosts: Arc::new(FailedHosts::new(site.clone())),
             resting: ExpiringAddresses::new(site.world.clock.clone()),
         };
         let calls = Arc::new(Dispatcher::new(&site, common, &transport));
@@ -222,6 +227,7 @@ impl Base {
             authenticator,
             whereabouts: RegisteredAddresses::new(self.site.clone()),
             undialled: undialled.clone(),
+            connection_calls: Mutex::default(),
             rules: Rules {
                 extensions: Rules::default().extensions.and(Extensions::TRANSFER),
                 ..Rules::default()

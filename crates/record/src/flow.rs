@@ -47,6 +47,11 @@ impl Flow {
         self.transport != Transport::Udp
     }
 
+    /// Whether another flow joins the same address of ours to the same host, over the same transport.
+    pub fn has_same_ends(&self, other: Flow) -> bool {
+        (self.transport, self.local, self.remote.ip()) == (other.transport, other.local, other.remote.ip())
+    }
+
     /// Whether SRTP keys may be sent along it.
     pub fn is_confidential(&self) -> bool {
         self.transport == Transport::Tls || self.is_internal()

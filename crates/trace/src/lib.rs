@@ -39,7 +39,7 @@ pub use clear::in_clear;
 pub use hep::hep;
 pub use line::Line;
 pub use mask::mask;
-pub use packet::{PAYLOAD_MAX, packet};
+pub use packet::{PAYLOAD_MAX, checksum, packet};
 pub use picker::{Known, Passed, Picker};
 pub use record::{Head, MessageDirection, Records, push_record};
 pub use ring::Ring;

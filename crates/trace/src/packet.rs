@@ -53,7 +53,7 @@ fn octets(ip: IpAddr) -> [u8; 16] {
 }
 
 /// The Internet checksum (RFC 1071) of parts, each but the last of an even length.
-fn checksum(parts: &[&[u8]]) -> u16 {
+pub fn checksum(parts: &[&[u8]]) -> u16 {
     let pairs = parts.iter().flat_map(|part| part.chunks(2));
     let sum: u64 =
         pairs.map(|it| u64::from(*it.first().unwrap_or(&0)) << 8 | u64::from(*it.get(1).unwrap_or(&0))).sum();

@@ -17,7 +17,7 @@ use machine::museum::planted;
 use rustls::pki_types::CertificateDer;
 use sip::{Frame, FrameError, Framer};
 
-use crate::streams::{Peer, Shared, Standing};
+use crate::streams::{ClosedBy, OpenConnection, Peer, Shared, Standing};
 use crate::tls::{ClientCertificate, Names, Verified, is_alert};
 use crate::{Counters, StreamLimits, lock};
 
@@ -26,6 +26,9 @@ pub(crate) struct Connection {
     pub(crate) id: u64,
     pub(crate) local: SocketAddr,
     pub(crate) remote: SocketAddr,
+    /// Our end. It differs from `local` if we have dialled, or listen on all addresses.
+    bound: SocketAddr,
+    is_dialled: bool,
     far: FarEnd,
     waker: AtomicWaker,
     state: Mutex<State>,
@@ -71,7 +74,9 @@ const RESPONSE: &[u8] = b"SIP/2.0 ";
 
 /// Why a connection's task ends.
 enum Close {
-    /// It was closed locally, or the peer is gone.
+    /// It was closed locally.
+    Local,
+    /// The peer is gone.
     Gone,
     /// The received bytes can't be framed.
     Unframeable,
@@ -81,25 +86,42 @@ enum Close {
 
 impl Connection {
     pub(crate) fn new(
-        id: u64,
-        local: SocketAddr,
-        remote: SocketAddr,
+        peer: Peer,
+        bound: SocketAddr,
         far: FarEnd,
         now: Instant,
-        known: bool,
+        is_dialled: bool,
     ) -> Connection {
         let state = State {
             queue: VecDeque::new(),
             queued_bytes: 0,
             closed: false,
-            known,
+            known: is_dialled,
             active: now,
-            heard: known,
+            heard: is_dialled,
             partial: None,
             ended: None,
             unconfirmed: matches!(far, FarEnd::Proved(..)).then(VecDeque::new),
         };
-        Connection { id, local, remote, far, waker: AtomicWaker::new(), state: Mutex::new(state) }
+        let Peer { connection: id, local, remote, .. } = peer;
+        Connection {
+            id,
+            local,
+            remote,
+            bound,
+            is_dialled,
+            far,
+            waker: AtomicWaker::new(),
+            state: Mutex::new(state),
+        }
+    }
+
+    pub(crate) const fn is_inbound(&self) -> bool {
+        !self.is_dialled
+    }
+
+    pub(crate) const fn addresses(&self) -> OpenConnection {
+        OpenConnection { listening: self.local, local: self.bound, remote: self.remote }
     }
 
     /// Whether it is under TLS.
@@ -109,16 +131,15 @@ impl Connection {
 
     /// Whether this connection may carry a message for a peer at its address. Under TLS an address proves nothing: the
     /// message must be meant for the inbound connection, or name a host that the certificate covers (RFC 5923 §9.1).
-    pub(crate) fn carries(&self, peer: Peer, message: &[u8], ours: &ClientCertificate) -> bool {
+    pub(crate) fn carries(&self, peer: Peer, names: Option<&Names>, ours: &ClientCertificate) -> bool {
         let for_who_came = peer.connection == Peer::CAME;
         match &self.far {
             FarEnd::Address => !peer.secure,
             FarEnd::Came(_) => peer.secure && for_who_came,
             FarEnd::Proved(certificate, presented) => {
-                peer.secure
-                    && !for_who_came
+                !for_who_came
                     && presented == ours
-                    && Names::of(message).are_proved_by(certificate)
+                    && names.is_some_and(|names| names.are_proved_by(certificate))
             }
         }
     }
@@ -213,6 +234,8 @@ impl Connection {
         if matches!(close, Close::Unframeable) {
             Counters::count(&shared.counters.unframeable);
         }
+        // First, so that a connection that has left the table has sent its FIN.
+        drop(stream);
         lock(&shared.table).remove(&self);
         shared.counters.open.fetch_sub(1, Ordering::Relaxed);
         let (written, unsent) = {
@@ -220,11 +243,23 @@ impl Connection {
             state.closed = true;
             (state.unconfirmed.take(), std::mem::take(&mut state.queue))
         };
-        if let Close::Refused(error) = close {
-            return Some(Refusal { error, messages: written.into_iter().flatten().chain(unsent).collect() });
-        }
-        for message in unsent {
-            shared.sink.unreachable(self.peer(), message);
+        match close {
+            Close::Refused(error) => {
+                shared.sink.closed(self.peer(), ClosedBy::Us);
+                return Some(Refusal {
+                    error,
+                    messages: written.into_iter().flatten().chain(unsent).collect(),
+                });
+            }
+            Close::Gone | Close::Unframeable => {
+                shared.sink.closed(self.peer(), ClosedBy::Peer(unsent.into()))
+            }
+            Close::Local => {
+                shared.sink.closed(self.peer(), ClosedBy::Us);
+                for message in unsent {
+                    shared.sink.unreachable(self.peer(), message);
+                }
+            }
         }
         None
     }
@@ -243,7 +278,7 @@ impl Connection {
     ) -> Poll<Close> {
         let mut state = lock(&self.state);
         if state.closed {
-            return Poll::Ready(Close::Gone);
+            return Poll::Ready(Close::Local);
         }
         while let Some(front) = state.queue.front() {
             let rest = front.slice((*written).min(front.len())..);
@@ -302,8 +337,8 @@ impl Connection {
                 return Poll::Ready(Close::Gone);
             }
             Poll::Ready(Ok(0)) => {
-                let mut state = lock(&self.state);
-                state.ended = Some(shared.clock.now());
+                lock(&self.state).ended = Some(shared.clock.now());
+                shared.sink.closed(self.peer(), ClosedBy::Peer(Vec::new()));
                 return Poll::Pending;
             }
             Poll::Ready(Ok(_)) => {}

@@ -18,6 +18,7 @@ mod connection;
 mod counters;
 mod datagram;
 mod limits;
+mod listeners;
 mod outbox;
 mod streams;
 mod table;
@@ -27,7 +28,7 @@ pub use counters::Counters;
 pub use datagram::{BATCH_FULL, receive};
 pub use limits::StreamLimits;
 pub use outbox::{MaySend, Outbox, Witness};
-pub use streams::{Peer, Sink, Standing, Streams};
+pub use streams::{ClosedBy, OpenConnection, Peer, Sink, Standing, Streams};
 pub use tls::{
     Authorities, ClientCertificate, Connected, Handshake, Tls, TlsError, TlsFiles, TlsNetwork, Validity,
     certificate_ends,

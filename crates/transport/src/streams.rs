@@ -16,6 +16,7 @@ use machine::Instant;
 use sip::ParseError;
 
 use crate::connection::{Connection, FarEnd, Refusal};
+use crate::listeners::{Listeners, SharedListener};
 use crate::table::Table;
 use crate::tls::{Budget, ClientCertificate, Names, Tls, Verified, advice, is_alert};
 use crate::{Counters, StreamLimits, lock};
@@ -48,6 +49,26 @@ pub enum Standing {
     Stranger,
 }
 
+/// Which end has closed a connection.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ClosedBy {
+    /// This node. Unwritten messages are reported as unreachable.
+    Us,
+    /// The peer or the network. These messages were not written.
+    Peer(Vec<Bytes>),
+}
+
+/// The addresses of an open connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OpenConnection {
+    /// Our listening address.
+    pub listening: SocketAddr,
+    /// Our end of the connection.
+    pub local: SocketAddr,
+    /// The peer's end.
+    pub remote: SocketAddr,
+}
+
 /// The receiver of messages.
 pub trait Sink: Send + Sync + 'static {
     /// The standing of a connecting peer before its TLS handshake; `None` refuses the handshake.
@@ -65,6 +86,12 @@ pub trait Sink: Send + Sync + 'static {
         let _ = (peer, message);
         ClientCertificate::Auto
     }
+    /// The host names of the party to which a message goes. Its certificate may have one of them in place of a host
+    /// in the message.
+    fn party_names(&self, peer: Peer, message: &[u8]) -> Vec<String> {
+        let _ = (peer, message);
+        Vec::new()
+    }
     /// A complete message was received.
     fn message(&self, peer: Peer, message: Bytes) -> Standing;
     /// The next message on this connection can't be framed; `head` is its header section. The connection is closed once
@@ -76,6 +103,9 @@ pub trait Sink: Send + Sync + 'static {
     }
     /// This message could not be sent.
     fn unreachable(&self, peer: Peer, message: Bytes);
+    /// Nothing more arrives on this connection. If the peer has closed only its side, this is called again when ours
+    /// is closed.
+    fn closed(&self, peer: Peer, by: ClosedBy);
 }
 
 /// All streams of a node.
@@ -90,6 +120,7 @@ pub(crate) struct Shared {
     pub(crate) limits: StreamLimits,
     pub(crate) counters: Arc<Counters>,
     pub(crate) table: Mutex<Table>,
+    listeners: Listeners,
     dialling: Mutex<BTreeMap<DialKey, VecDeque<Bytes>>>,
     tls: Option<Tls>,
     handshakes: Mutex<Budget>,
@@ -142,6 +173,7 @@ impl Streams {
             limits,
             counters,
             table: Mutex::default(),
+            listeners: Listeners::default(),
             dialling: Mutex::default(),
             tls,
             handshakes: Mutex::default(),
@@ -149,9 +181,21 @@ impl Streams {
         }))
     }
 
-    /// Accepts connections, plain or under TLS, until the task is aborted.
+    /// Accepts connections, plain or under TLS, until the task is aborted. The listener stays open until
+    /// [`Streams::close_listeners`].
     pub fn serve(&self, listener: Box<dyn Listener>, secure: bool) -> Box<dyn Task> {
+        let listener = self.0.listeners.insert(listener);
         self.0.spawn.spawn("tcp accept", Box::pin(self.0.clone().accept(listener, secure)))
+    }
+
+    /// Drops further connection attempts at these addresses of ours, without refusing them.
+    pub fn ignore_attempts(&self, is_ours: impl Fn(SocketAddr) -> bool) {
+        self.0.listeners.ignore_attempts(is_ours);
+    }
+
+    /// Closes the listeners at these addresses of ours.
+    pub fn close_listeners(&self, is_ours: impl Fn(SocketAddr) -> bool) {
+        self.0.listeners.remove(is_ours);
     }
 
     /// Looks for slow connections. Never ends.
@@ -220,8 +264,29 @@ impl Streams {
         lock(&self.0.table).len()
     }
 
-    /// Closes every connection.
+    /// Whether a peer has opened this connection, and it is not closed.
+    pub fn is_inbound(&self, connection: u64) -> bool {
+        lock(&self.0.table).by_id(connection).is_some_and(|connection| connection.is_inbound())
+    }
+
+    /// The connections of known peers.
+    pub fn known(&self) -> Vec<OpenConnection> {
+        lock(&self.0.table).known().map(Connection::addresses).collect()
+    }
+
+    /// A number that changes whenever [`Streams::known`] does.
+    pub fn known_version(&self) -> u64 {
+        lock(&self.0.table).known_version()
+    }
+
+    /// Whether a socket of a connection at these addresses of ours is still open.
+    pub fn has_connections(&self, is_ours: impl Fn(SocketAddr) -> bool) -> bool {
+        lock(&self.0.table).all().iter().any(|connection| is_ours(connection.local))
+    }
+
+    /// Closes every connection and listener.
     pub fn close(&self) {
+        self.close_listeners(|_| true);
         self.close_where(|_| true);
     }
 
@@ -237,8 +302,14 @@ impl Streams {
         let numbered = lock(&self.0.table).numbered(peer, message).cloned();
         numbered.or_else(|| {
             let ours = self.client_certificate(peer, message);
-            lock(&self.0.table).find(peer, message, &ours).cloned()
+            let names = self.names(peer, message);
+            lock(&self.0.table).find(peer, message, names.as_ref(), &ours).cloned()
         })
+    }
+
+    /// Under TLS, the names of which the peer's certificate must have one.
+    fn names(&self, peer: Peer, message: &[u8]) -> Option<Names> {
+        peer.secure.then(|| Names::of(message).with_party(&self.0.sink.party_names(peer, message)))
     }
 
     fn client_certificate(&self, peer: Peer, message: &[u8]) -> ClientCertificate {
@@ -246,7 +317,7 @@ impl Streams {
     }
 
     fn dial(&self, peer: Peer, message: Bytes) {
-        let names = peer.secure.then(|| Names::of(&message));
+        let names = self.names(peer, &message);
         let way = DialKey {
             local: peer.local,
             remote: peer.remote,
@@ -270,10 +341,10 @@ impl Streams {
 }
 
 impl Shared {
-    async fn accept(self: Arc<Shared>, mut listener: Box<dyn Listener>, secure: bool) {
-        let local = listener.local();
+    async fn accept(self: Arc<Shared>, listener: SharedListener, secure: bool) {
+        let local = lock(&listener).local();
         loop {
-            match std::future::poll_fn(|cx| listener.poll_accept(cx)).await {
+            match std::future::poll_fn(|cx| lock(&listener).poll_accept(cx)).await {
                 Ok(stream) => {
                     Counters::count(&self.counters.accepted);
                     let peer = Peer { local, remote: stream.remote(), connection: 0, secure };
@@ -322,17 +393,23 @@ impl Shared {
             table.remove(&connection);
             connection.close();
         }
-        let connection = self.enter(&mut table, peer, far, false);
+        let connection = self.enter(&mut table, peer, stream.local(), far, false);
         drop(table);
         self.spawn.spawn("tcp connection", Box::pin(connection.run(self.clone(), stream).map(drop)));
     }
 
-    /// A new connection in the table.
-    fn enter(&self, table: &mut Table, peer: Peer, far: FarEnd, known: bool) -> Arc<Connection> {
-        let id = table.draw();
-        let (local, remote) = (peer.local, peer.remote);
-        let connection = Arc::new(Connection::new(id, local, remote, far, self.clock.now(), known));
-        table.insert(connection.clone(), known);
+    /// A new connection in the table, whose end is at `bound`.
+    fn enter(
+        &self,
+        table: &mut Table,
+        peer: Peer,
+        bound: SocketAddr,
+        far: FarEnd,
+        is_dialled: bool,
+    ) -> Arc<Connection> {
+        let peer = Peer { connection: table.draw(), ..peer };
+        let connection = Arc::new(Connection::new(peer, bound, far, self.clock.now(), is_dialled));
+        table.insert(connection.clone(), is_dialled);
         connection
     }
 
@@ -369,7 +446,7 @@ impl Shared {
             Err(error) => return Some(Refusal { error, messages }),
         };
         Counters::count(&self.counters.dialled);
-        let connection = self.enter(&mut lock(&self.table), way.peer(), far, true);
+        let connection = self.enter(&mut lock(&self.table), way.peer(), stream.local(), far, true);
         for message in messages {
             connection.push(self, message);
         }

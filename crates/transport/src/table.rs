@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::StreamLimits;
 use crate::connection::Connection;
 use crate::streams::Peer;
-use crate::tls::ClientCertificate;
+use crate::tls::{ClientCertificate, Names};
 
 /// All open connections. Ids rise, so the smallest id is the oldest connection.
 #[derive(Default)]
@@ -22,6 +22,8 @@ pub(crate) struct Table {
     surplus: BTreeSet<u64>,
     /// The connections among `strangers` and `surplus` that have carried an emergency call.
     protected: BTreeSet<u64>,
+    /// Counts the changes among the connections of known peers.
+    known_version: u64,
 }
 
 /// The connections of strangers, and those of known peers, that are kept beyond `connections_max`: a new one may bring an
@@ -97,7 +99,9 @@ impl Table {
     pub(crate) fn insert(&mut self, connection: Arc<Connection>, known: bool) {
         let id = connection.id;
         self.by_peer.insert((connection.local, connection.remote, id));
-        if !known {
+        if known {
+            self.known_version += 1;
+        } else {
             self.strangers.insert(id);
             let address = neighbourhood(connection.remote.ip());
             self.strangers_by_address.entry(address).or_default().insert(id);
@@ -107,6 +111,7 @@ impl Table {
 
     /// A message of a known source came on it: it no longer has to make room for others, unless it is in the reserve.
     pub(crate) fn promote(&mut self, limits: &StreamLimits, connection: &Connection) {
+        self.known_version += 1;
         let is_full = self.by_id.len() - self.strangers.len() >= limits.connections_max;
         if is_full && self.strangers.contains(&connection.id) {
             self.surplus.insert(connection.id);
@@ -133,6 +138,7 @@ impl Table {
     pub(crate) fn remove(&mut self, connection: &Connection) {
         let was_known =
             self.by_id.remove(&connection.id).is_some() && !self.strangers.contains(&connection.id);
+        self.known_version += u64::from(was_known);
         self.protected.remove(&connection.id);
         if was_known && !self.surplus.remove(&connection.id) {
             // The oldest of the reserve now has a place within the limit.
@@ -170,9 +176,19 @@ impl Table {
         &self,
         peer: Peer,
         message: &[u8],
+        names: Option<&Names>,
         ours: &ClientCertificate,
     ) -> Option<&Arc<Connection>> {
-        self.between(peer).find(|it| it.carries(peer, message, ours) && it.takes(message))
+        self.between(peer).find(|it| it.carries(peer, names, ours) && it.takes(message))
+    }
+
+    /// The connections of known peers.
+    pub(crate) fn known(&self) -> impl Iterator<Item = &Connection> {
+        self.by_id.values().map(Arc::as_ref).filter(|connection| !self.strangers.contains(&connection.id))
+    }
+
+    pub(crate) const fn known_version(&self) -> u64 {
+        self.known_version
     }
 
     /// All of them, oldest first.

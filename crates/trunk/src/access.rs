@@ -1,6 +1,6 @@
 //! Identifies the trunk or gateway of a request from its source address, Request-URI and a few header fields.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use crate::index::{Admitted, Candidate, Found, TlsIdentities};
@@ -76,7 +76,7 @@ pub enum Identified {
 }
 
 impl Resources {
-    /// Identifies the sender of a request by seven rules. The first rule that matches decides.
+    /// Identifies the sender of a request by eight rules. The first rule that matches decides.
     pub fn identify(&self, asked: &RequestOrigin<'_>) -> Identified {
         let found = self.index.sources.candidates(asked.source.ip(), asked.transport, asked.local_port);
         if found.is_empty() {
@@ -112,7 +112,11 @@ impl Resources {
             Some(identified) => return identified,
             None => {}
         }
-        challenge(&found)
+        let challenged = challenge(&found);
+        match self.by_connection(&found, asked, &challenged) {
+            Some(gateway) => self.gateway(&found, asked, gateway),
+            None => challenged,
+        }
     }
 
     /// Identifies the sender of a REGISTER by its credentials alone, because a binding diverts calls (KW22). A source
@@ -165,6 +169,11 @@ impl Resources {
     pub fn demands_certificate(&self, source: SocketAddr, local_port: u16) -> bool {
         let found = self.index.sources.candidates(source.ip(), Transport::Tls, local_port);
         found.iter().any(|(candidate, _)| !candidate.settings().tls.peer_names.is_empty())
+    }
+
+    /// The host names of the trunks or gateways at an address, one of which their certificate may have.
+    pub fn names_at(&self, address: IpAddr) -> Vec<String> {
+        self.index.sources.names_at(address)
     }
 
     /// The parties that have a client certificate or a Contact name of their own.
@@ -233,6 +242,32 @@ impl Resources {
         })
     }
 
+    /// Rule 6: the gateway with a target at the address of a connection, whose source port is arbitrary. A PBX at that
+    /// address could be `challenged` instead; then the call must be for a number or an account of ours.
+    fn by_connection(
+        &self,
+        found: &Found<'_>,
+        asked: &RequestOrigin<'_>,
+        challenged: &Identified,
+    ) -> Option<Arc<Gateway>> {
+        if asked.transport == Transport::Udp || trunks(found).any(|(_, why)| why != Admitted::Open) {
+            return None;
+        }
+        let may_be_pbx = matches!(challenged, Identified::Challenge { .. });
+        let is_called = |gateway: &Gateway| {
+            gateway.registers(asked.request_user)
+                || self.number(&gateway.identity.number(asked.request_user)).is_some()
+        };
+        found.iter().find_map(|(candidate, why)| match candidate {
+            Candidate::Gateway(gateway)
+                if *why == Admitted::Target && (!may_be_pbx || is_called(gateway)) =>
+            {
+                Some(Arc::clone(gateway))
+            }
+            Candidate::Gateway(_) | Candidate::Trunk(_) => None,
+        })
+    }
+
     /// Accepts a gateway at this address whose TLS settings the request satisfies.
     fn gateway(&self, found: &Found<'_>, asked: &RequestOrigin<'_>, known: Arc<Gateway>) -> Identified {
         let gateway = self.by_account(found, asked, known);
@@ -250,7 +285,7 @@ impl Resources {
     /// to the Contact that we registered for it.
     fn by_account(&self, found: &Found<'_>, asked: &RequestOrigin<'_>, known: Arc<Gateway>) -> Arc<Gateway> {
         let speaks = |gateway: &Gateway, why: Admitted| {
-            let port = Some(asked.source.port());
+            let port = (asked.transport == Transport::Udp).then(|| asked.source.port());
             matches!(why, Admitted::Network(_))
                 || self.index.sources.is_target(gateway, asked.source.ip(), port)
         };
@@ -378,7 +413,7 @@ fn by_prefix<'a>(found: &Found<'a>, digits: &str) -> Option<&'a Arc<Trunk>> {
     })
 }
 
-/// Rules 6 and 7: challenges if a trunk could authenticate, else rejects.
+/// Rules 7 and 8: challenges if a trunk could authenticate, else rejects.
 fn challenge(found: &Found<'_>) -> Identified {
     let wants_prefix = |trunk: &Trunk, why: Admitted| {
         why != Admitted::Open && trunk.access.takes(AuthMethod::Prefix) && trunk.access.tech_prefix.is_some()

@@ -161,6 +161,11 @@ pub trait Bindings: Debug + Send + Sync {
         None
     }
 
+    /// Shortly after a takeover from a node that has died: when that node was last known to run.
+    fn former_holder_seen_at(&self) -> Option<machine::Instant> {
+        None
+    }
+
     /// While an absent node may still have the home's address (`keep-floating`): how long it keeps one at most.
     fn kept_elsewhere_for(&self) -> Option<std::time::Duration> {
         None

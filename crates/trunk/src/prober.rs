@@ -16,6 +16,8 @@ pub struct Prober {
     /// Consecutive successes while down, or consecutive failures while up.
     streak: u32,
     is_asking: bool,
+    /// Whether each success is followed by the next OPTIONS at once, until the target is up or fails.
+    is_hurried: bool,
     due: Instant,
     outputs: VecDeque<Output>,
 }
@@ -48,11 +50,28 @@ impl Prober {
     pub fn start(now: Instant, probe: Probe, is_down: bool, mut rng: Rng) -> Prober {
         let interval = u64::try_from(probe.interval.as_millis()).unwrap_or(u64::MAX);
         let due = now + Duration::from_millis(rng.below(interval.max(1)));
-        Prober { probe, is_down, streak: 0, is_asking: false, due, outputs: VecDeque::new() }
+        Prober {
+            probe,
+            is_down,
+            streak: 0,
+            is_asking: false,
+            is_hurried: false,
+            due,
+            outputs: VecDeque::new(),
+        }
+    }
+
+    /// A target that is down has shown that it is back, as by a REGISTER. It is probed without the interval.
+    pub fn hurry(&mut self, now: Instant) {
+        if self.is_down {
+            self.is_hurried = true;
+            self.due = now;
+        }
     }
 
     fn came_to(&mut self, status: u16) {
         let is_alive = is_alive(status);
+        self.is_hurried &= is_alive;
         if is_alive != self.is_down {
             self.streak = 0;
             return;
@@ -67,7 +86,7 @@ impl Prober {
 }
 
 /// Whether this status means that the target is up. A rejection does, and so does 501: many lack OPTIONS support.
-fn is_alive(status: u16) -> bool {
+pub fn is_alive(status: u16) -> bool {
     !matches!(status, 408 | 500 | 502..=599)
 }
 
@@ -75,7 +94,7 @@ impl Machine for Prober {
     type Input = Input;
     type Output = Output;
 
-    fn handle(&mut self, _: Instant, input: Input) {
+    fn handle(&mut self, now: Instant, input: Input) {
         match (self.is_asking, input) {
             (true, Input::Answered(status)) => self.came_to(status),
             (true, Input::Silent) => self.came_to(408),
@@ -83,6 +102,9 @@ impl Machine for Prober {
             (true, Input::Unsaid) | (false, Input::Answered(_) | Input::Silent | Input::Unsaid) => {}
         }
         self.is_asking = false;
+        if std::mem::take(&mut self.is_hurried) && matches!(input, Input::Answered(_)) {
+            self.hurry(now);
+        }
     }
 
     fn handle_timeout(&mut self, now: Instant) {

@@ -65,6 +65,8 @@ pub enum Input {
     Silent,
     /// The connection over which it is registered has closed.
     Disconnected,
+    /// Send the next REGISTER within this time, unless one is pending.
+    Refresh(Duration),
     /// Remove the binding.
     Leave,
 }
@@ -214,7 +216,8 @@ impl Machine for RegistrationClient {
                 | Input::Silent,
             ) => self.gone(),
             (Stage::Waiting, Input::Disconnected) => self.disconnected(now),
-            (_, Input::Disconnected) => {}
+            (Stage::Waiting, Input::Refresh(within)) => self.due = self.due.map(|due| due.min(now + within)),
+            (_, Input::Disconnected | Input::Refresh(_)) => {}
             // Its owner waits for the answer first.
             (Stage::Asking { .. }, Input::Leave) => self.gone(),
             (Stage::Leaving { .. } | Stage::Gone, Input::Leave) => {}

@@ -80,10 +80,6 @@ impl Link {
         !matches!(self.connections[connection].state, State::Closed)
     }
 
-    pub(super) fn close(&mut self, connection: usize) {
-        self.connections[connection].state = State::Closed;
-    }
-
     /// Closes every connection.
     pub(super) fn disconnect(&mut self) {
         self.connections.iter_mut().for_each(|connection| connection.state = State::Closed);

@@ -107,11 +107,6 @@ impl Agent {
         self.link.disconnect();
     }
 
-    /// From now on, a request whose connection closes before the final response is sent again on a new one.
-    pub fn resend_after_disconnect(&mut self) {
-        self.transactions.reconnects = true;
-    }
-
     /// Whether the connection of a received message is still open. True for a datagram.
     pub fn is_connected(&self, message: &Message) -> bool {
         message.way.connection.is_none_or(|connection| self.link.is_open(connection))

@@ -1,4 +1,5 @@
-//! Retransmissions of an agent, sent and received (RFC 3261 §17).
+//! Retransmissions of an agent, sent and received (RFC 3261 §17). As in real stacks, a request over a stream is sent
+//! once, even if its connection is lost.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,8 +11,6 @@ use super::message::Message;
 
 #[derive(Default)]
 pub(super) struct Transactions {
-    /// Whether a request is sent again when its connection has closed.
-    pub(super) reconnects: bool,
     /// What was received, each with its last reply.
     seen: BTreeMap<String, Option<Message>>,
     pending: Vec<Pending>,
@@ -23,10 +22,6 @@ struct Pending {
     connection: Option<usize>,
     /// Whether it is an INVITE that has got a provisional response.
     is_proceeding: bool,
-    /// When it was last sent.
-    sent: Instant,
-    /// Whether nothing has arrived on its connection since then.
-    is_connection_silent: bool,
     next: Instant,
     interval: Duration,
     end: Instant,
@@ -45,8 +40,6 @@ impl Transactions {
                 message,
                 connection,
                 is_proceeding: false,
-                sent: now,
-                is_connection_silent: true,
                 next: now + T1,
                 interval: T1,
                 end,
@@ -61,22 +54,13 @@ impl Transactions {
         for pending in self.pending.iter_mut().filter(|pending| pending.next <= now && now < pending.end) {
             pending.interval = (pending.interval * 2).min(T2);
             pending.next = now + pending.interval;
-            if let Some(connection) = pending.connection
-                && self.reconnects
-                && pending.is_connection_silent
-                && now >= pending.sent + SILENCE_MAX
-            {
-                link.close(connection);
-            }
             let is_repeated = match pending.connection {
                 _ if pending.message.is_response() => true,
                 _ if pending.is_proceeding && pending.message.has_to_tag() => false,
-                Some(connection) => self.reconnects && !link.is_open(connection),
+                Some(_) => false,
                 None => !pending.is_proceeding,
             };
             if is_repeated {
-                pending.sent = now;
-                pending.is_connection_silent = true;
                 pending.connection = link.send(pending.message.way, &pending.message.text);
             }
         }
@@ -114,7 +98,6 @@ impl Transactions {
 impl Pending {
     /// Returns whether a received message ends its retransmissions.
     fn receive(&mut self, received: &Message) -> bool {
-        self.is_connection_silent &= self.connection != received.way.connection;
         let sent = &self.message;
         if sent.header("Call-ID") != received.header("Call-ID") {
             return false;
@@ -145,5 +128,3 @@ fn key(message: &Message) -> String {
 /// RFC 3261 §17.1.1.1.
 const T1: Duration = Duration::from_millis(500);
 const T2: Duration = Duration::from_secs(4);
-/// A connection counts as half open when nothing has arrived on it for so long after a request.
-const SILENCE_MAX: Duration = Duration::from_secs(18);

@@ -153,6 +153,7 @@ impl fmt::Display for Deployment {
 fn behind_nat(address: IpAddr) -> HomeNetwork {
     let public = Network::Public.server(address);
     HomeNetwork {
+        tls_name: None,
         advertise: Some(public.to_string()),
         media_advertise: Some(public),
         local_networks: vec!["10.0.0.0/16".parse().expect("a network")],

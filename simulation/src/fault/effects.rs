@@ -1,7 +1,7 @@
 //! Records the effects of faults: a fault without an effect proves nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -26,6 +26,10 @@ struct Done {
     corrupted: BTreeSet<u32>,
     /// Calls of which a message was lost with its connection.
     disconnected: BTreeSet<u32>,
+    /// Those of them in which that message was a peer's BYE.
+    lost_byes: BTreeSet<u32>,
+    /// The times at which a peer could not open a connection, with its address.
+    refusals: Vec<(Instant, IpAddr)>,
     /// Calls with a transaction that was open when its connection ended.
     interrupted: BTreeSet<u32>,
     /// Calls for which a target's name had no address, or a wrong one.
@@ -135,6 +139,31 @@ impl Effects {
     /// A message of a call was lost with its connection.
     pub fn lose(&self, number: u32) {
         self.lock().disconnected.insert(number);
+    }
+
+    /// A peer's BYE was lost with its connection.
+    pub fn lose_bye(&self, number: u32) {
+        self.lock().lost_byes.insert(number);
+    }
+
+    /// Whether a peer's BYE was lost with its connection, and nothing keeps the cluster from finding that out.
+    pub fn must_find_hang_up(&self, number: u32) -> bool {
+        let done = self.lock();
+        let is_harmed = done.affected.get(&number).is_some_and(Delivery::is_harmed) || done.corrupted.contains(&number);
+        done.lost_byes.contains(&number)
+            && !is_harmed
+            && !done.unheard.contains_key(&number)
+            && !done.adopted.contains_key(&number)
+    }
+
+    /// A peer could not open a connection.
+    pub fn refuse(&self, at: Instant, peer: IpAddr) {
+        self.lock().refusals.push((at, peer));
+    }
+
+    /// Whether that has happened to a peer between these times.
+    pub fn was_refused(&self, peer: IpAddr, from: Instant, until: Instant) -> bool {
+        self.lock().refusals.iter().any(|(at, refused)| *refused == peer && (from..=until).contains(at))
     }
 
     /// A connection has ended while a request of a call on it had no final response.

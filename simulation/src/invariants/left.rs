@@ -20,17 +20,18 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
             continue;
         }
         let is_unrecorded = is_on_its_own_word(*number, story, effects, plan);
-        let exception = effects
-            .harm_or_adoption(*number)
-            .or(is_unrecorded.then_some(Exception::EmergencyWithoutMajority));
-        if effects.excuses(*number, exception) {
+        // A lost connection delays a hang-up only until the cluster has probed the peer.
+        let must_find = effects.must_find_hang_up(*number) && until.since(from) > FOUND_WITHIN;
+        let harm = if must_find { None } else { effects.harm_or_adoption(*number) };
+        if effects.excuses(*number, harm.or(is_unrecorded.then_some(Exception::EmergencyWithoutMajority))) {
             continue;
         }
         // A fault or an unavailable node delays the BYE; its retransmission follows within T2.
+        let since = if must_find { until - FOUND_WITHIN } else { from };
         let amid = |fault: &crate::fault::Fault| {
-            !is_tracked_by_call(fault.kind) && fault.from <= until && from < fault.until + AFTER
+            !is_tracked_by_call(fault.kind) && fault.from <= until && since < fault.until + AFTER
         };
-        if effects.any_took_none(from, until) || plan.faults.iter().any(amid) {
+        if effects.any_took_none(since, until) || plan.faults.iter().any(amid) {
             effects.except(*number, Exception::DelayedByFault);
             continue;
         }
@@ -77,6 +78,8 @@ fn stays(story: &Story, at: Instant) -> Option<(&End, Instant, Instant)> {
 
 /// A BYE goes through at once; one that is challenged, a little later.
 const TOLD: Duration = Duration::from_secs(2);
+/// A peer whose BYE was lost with its connection is probed within this time of calm.
+const FOUND_WITHIN: Duration = Duration::from_secs(5);
 /// 64·T1.
 const BYE_TIMEOUT: Duration = Duration::from_secs(32);
 /// Time for a message sent during a fault to be retransmitted (T2) and relayed.

@@ -366,7 +366,7 @@ fn is_refused_a_stream(end: &End, ended: Instant, judged: &Judged<'_>) -> bool {
     let variety = judged.plan.variety;
     let caller = (0..4).any(|place| plan::caller(place) == end.peer && variety.is_caller_over_tcp(place));
     let callee = (0..4).any(|place| plan::callee(place) == end.peer && variety.is_callee_over_tcp(place));
-    (caller || callee) && judged.effects.any_took_none(end.began, ended)
+    (caller || callee) && judged.effects.was_refused(end.peer.ip(), end.began, ended)
 }
 
 /// Whether a call's home was lost as the callee's second fork answered, just after the first: that 2xx reaches no node,

@@ -1,7 +1,8 @@
 //! I-22 every account is registered, two of them from two nodes; I-23 one node at a time registers an account, and never
 //! in a storm.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +33,12 @@ struct Series {
     node: u64,
     /// The CSeq of the last REGISTER.
     cseq: u32,
+    /// The attempts from each address. A node that gets no response at a floating one tries its own.
+    sources: BTreeMap<IpAddr, Attempts>,
+}
+
+#[derive(Debug, Default)]
+struct Attempts {
     /// The first send time of each REGISTER that does not answer a challenge.
     asked: Vec<Instant>,
     /// The number of those since the last 200.
@@ -43,16 +50,15 @@ impl OneRegistrant {
     fn registers(
         &mut self,
         at: Instant,
-        node: u64,
+        (node, source): (u64, IpAddr),
         message: &SipText<'_>,
         user: &str,
         answers: bool,
     ) -> Option<String> {
         let account = self.accounts.entry(user.to_owned()).or_default();
         let Some(place) = account.series.iter().position(|it| it.call_id == message.call_id) else {
-            let asked = vec![at];
-            let series =
-                Series { call_id: message.call_id.to_owned(), node, cseq: message.cseq.0, asked, in_vain: 1 };
+            let sources = [(source, Attempts { asked: vec![at], in_vain: 1 })].into();
+            let series = Series { call_id: message.call_id.to_owned(), node, cseq: message.cseq.0, sources };
             account.series.push(series);
             return account.storm(at);
         };
@@ -68,12 +74,13 @@ impl OneRegistrant {
         if answers {
             return None;
         }
-        let before = series.asked.last().copied().unwrap_or_default();
-        let (waited, least) = (at.since(before), least_wait(series.in_vain));
-        series.asked.push(at);
-        series.in_vain += 1;
+        let attempts = series.sources.entry(source).or_default();
+        let before = attempts.asked.last().copied().unwrap_or_default();
+        let (waited, least) = (at.since(before), least_wait(attempts.in_vain));
+        attempts.asked.push(at);
+        attempts.in_vain += 1;
         if waited < least {
-            let in_vain = series.in_vain - 1;
+            let in_vain = attempts.in_vain - 1;
             return Some(format!("{user}: node {node} asks again after {waited:?}, {in_vain} times in vain"));
         }
         account.storm(at)
@@ -82,7 +89,11 @@ impl OneRegistrant {
     /// Records a registration that the registrar granted.
     fn granted(&mut self, message: &SipText<'_>) {
         let all = self.accounts.values_mut().flat_map(|account| &mut account.series);
-        all.filter(|series| series.call_id == message.call_id).for_each(|series| series.in_vain = 0);
+        for series in all.filter(|series| series.call_id == message.call_id) {
+            for attempts in series.sources.values_mut() {
+                attempts.in_vain = 0;
+            }
+        }
     }
 }
 
@@ -90,7 +101,7 @@ impl Account {
     /// Reports too many recent REGISTERs.
     fn storm(&self, at: Instant) -> Option<String> {
         let recent = |asked: &&Instant| at.since(**asked) < WINDOW;
-        let count = self.series.iter().flat_map(|it| &it.asked).filter(recent).count();
+        let count = self.series.iter().flat_map(|series| series.sources.values()).flat_map(|attempts| &attempts.asked).filter(recent).count();
         (count > STORM).then(|| format!("it was asked {count} times in {WINDOW:?}"))
     }
 }
@@ -117,7 +128,7 @@ impl Invariant for OneRegistrant {
             Start::Request(_) if sent.to == accounts::at() => {
                 let user = header(sent.bytes, "To")?.split_once("sip:")?.1.split_once('@')?.0;
                 let answers = header(sent.bytes, "Authorization").is_some();
-                self.registers(sent.at, sent.life.node(), &message, user, answers)
+                self.registers(sent.at, (sent.life.node(), sent.from.ip()), &message, user, answers)
             }
             Start::Response(200) if sent.from == accounts::at() => {
                 self.granted(&message);
@@ -179,6 +190,10 @@ impl Registered {
                 ));
             }
         }
+        let is_floating = |home| state.home(home).is_some_and(|home| home.floating().is_some());
+        if !floating_holders(state).is_empty() && !enrolments.iter().flatten().all(|enrolment| is_floating(enrolment.home)) {
+            return Some("an account is registered from a fixed home, although a floating one is held".to_owned());
+        }
         match enrolments.as_slice() {
             [Some(first), Some(second)] if first.node == second.node && able(state) > 1 => {
                 Some(format!("node {} registers both accounts, and {} nodes could", first.node, able(state)))
@@ -188,8 +203,18 @@ impl Registered {
     }
 }
 
+/// The nodes that hold a floating home, if the cluster's version confines registrations to those.
+fn floating_holders(state: &State) -> BTreeSet<call::NodeId> {
+    let floating = state.homes().filter(|(_, home)| home.floating().is_some());
+    if state.version().prefers_floating_homes() { floating.filter_map(|(_, home)| home.holder).collect() } else { BTreeSet::new() }
+}
+
 /// The number of nodes that could register an account.
 fn able(state: &State) -> usize {
+    let floating = floating_holders(state);
+    if !floating.is_empty() {
+        return floating.len();
+    }
     let holds = |id| state.homes().any(|(_, home)| home.holder == Some(id));
     state.nodes().filter(|(id, node)| node.alive && node.drained.is_none() && holds(*id)).count()
 }
@@ -228,6 +253,8 @@ const MOMENT: Duration = Duration::from_millis(500);
 mod tests {
     use super::*;
 
+    const SOURCE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+
     fn message(call_id: &str, cseq: u32) -> SipText<'_> {
         let (start, cseq) = (Start::Request("REGISTER"), (cseq, "REGISTER"));
         SipText { start, call_id, cseq, from_tag: "f", to_tag: "", branch: "b", number: None }
@@ -240,22 +267,22 @@ mod tests {
     #[test]
     fn i23_a_former_owner_that_goes_on_is_found() {
         let mut one = OneRegistrant::default();
-        assert_eq!(one.registers(at(0), 1, &message("a", 1), "u", false), None);
-        assert_eq!(one.registers(at(5), 1, &message("a", 2), "u", true), None);
-        assert_eq!(one.registers(at(900), 2, &message("b", 1), "u", false), None);
-        assert_eq!(one.registers(at(900), 1, &message("c", 1), "another", false), None);
-        assert!(one.registers(at(950), 1, &message("a", 2), "u", true).is_some(), "a copy is a word, too");
+        assert_eq!(one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false), None);
+        assert_eq!(one.registers(at(5), (1, SOURCE), &message("a", 2), "u", true), None);
+        assert_eq!(one.registers(at(900), (2, SOURCE), &message("b", 1), "u", false), None);
+        assert_eq!(one.registers(at(900), (1, SOURCE), &message("c", 1), "another", false), None);
+        assert!(one.registers(at(950), (1, SOURCE), &message("a", 2), "u", true).is_some(), "a copy is a word, too");
     }
 
     #[test]
     fn i23_a_node_that_asks_again_too_soon_is_found() {
         let mut one = OneRegistrant::default();
-        assert_eq!(one.registers(at(0), 1, &message("a", 1), "u", false), None);
-        assert_eq!(one.registers(at(500), 1, &message("a", 1), "u", false), None, "Timer E is no question");
-        assert_eq!(one.registers(at(1_000), 1, &message("a", 2), "u", false), None);
-        assert!(one.registers(at(2_500), 1, &message("a", 3), "u", false).is_some(), "2 s are the least");
+        assert_eq!(one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false), None);
+        assert_eq!(one.registers(at(500), (1, SOURCE), &message("a", 1), "u", false), None, "Timer E is no question");
+        assert_eq!(one.registers(at(1_000), (1, SOURCE), &message("a", 2), "u", false), None);
+        assert!(one.registers(at(2_500), (1, SOURCE), &message("a", 3), "u", false).is_some(), "2 s are the least");
         one.granted(&message("a", 3));
-        assert_eq!(one.registers(at(5_500), 1, &message("a", 4), "u", false), None);
+        assert_eq!(one.registers(at(5_500), (1, SOURCE), &message("a", 4), "u", false), None);
     }
 
     #[test]
@@ -265,7 +292,7 @@ mod tests {
         let found: Vec<bool> = names
             .iter()
             .zip(0..)
-            .map(|(id, n)| one.registers(at(n), n, &message(id, 1), "u", false).is_some())
+            .map(|(id, n)| one.registers(at(n), (n, SOURCE), &message(id, 1), "u", false).is_some())
             .collect();
         assert_eq!(found.iter().position(|found| *found), Some(STORM));
     }

@@ -125,3 +125,17 @@ fn a_device_is_called_over_its_connection_to_another_home() {
         ladder.udp("198.51.100.1:5062").calls(NUMBER).within(1).receives(480);
     }
 }
+
+#[test]
+fn a_pbx_that_is_down_and_registers_again_is_probed_at_once() {
+    let ladder = cluster(1);
+    ladder.set("trunk shop", "probe.interval = '30s'");
+    let down = || ladder.at(1, |node| node.cluster().read(cluster::State::targets_down));
+    let pbx = device(&ladder, "192.0.2.1", "<sip:a@192.0.2.1>").answers_by_itself(&[]);
+    ladder.udp("198.51.100.1");
+    ladder.wait(std::time::Duration::from_secs(150));
+    assert_eq!(down(), 1);
+    pbx.answers_by_itself(&["OPTIONS"]).register(600).with("Contact: <sip:a@192.0.2.1>").send().receives(200);
+    ladder.wait(std::time::Duration::from_secs(1));
+    assert_eq!(down(), 0);
+}

@@ -6,6 +6,7 @@ mod caller_name;
 mod carrier_registration;
 mod clocks;
 mod contact_centre;
+mod connections;
 mod dialling;
 mod dns;
 mod emergency_callbacks;

@@ -81,6 +81,7 @@ fn a_gateway_is_called_from_the_interface_that_it_names() {
 fn only_peers_outside_the_local_networks_are_told_the_advertised_address() {
     let ladder = Ladder::configured(1, &resources("10.0.0.0/8", ""), |mut config| {
         let network = HomeNetwork {
+            tls_name: None,
             advertise: Some("sip.example.net".to_owned()),
             media_advertise: Some(IpAddr::from([192, 0, 2, 200])),
             local_networks: vec!["10.0.0.0/8".parse().unwrap()],

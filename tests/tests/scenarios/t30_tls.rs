@@ -9,6 +9,7 @@ use tempfile::TempDir;
 use tests::baresip::Telephone;
 use tests::certificate::Authority;
 use tests::node::Node;
+use tests::process::Process;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
 use tests::{netns, wait};
@@ -143,6 +144,56 @@ fn t30_the_api_is_served_over_https_with_the_nodes_certificate() {
     reload(&node, &second, &own, "were read again");
     assert!(shown(&authority, &node.http().to_string()).contains("CN = second"));
     assert!(node.stop().success());
+}
+
+#[test]
+fn t30_check_warns_of_a_home_without_tls_and_of_a_contact_outside_the_certificate() {
+    let node = Node::new();
+    let authority = Authority::new(node.dir());
+    let tls = section(&authority.issue("node", &["sip.example.net"]), &authority.file());
+    let warnings = |home: &str| {
+        let cluster = "[cluster]\nlisten = '192.0.2.11:7000'\npeers = ['1@192.0.2.11:7000']\n\
+                       secret_file = 'cluster.key'\n";
+        let home = format!("[[home]]\nname = 'sip'\naddress = '192.0.2.10/32'\ninterface = 'eth0'\n{home}");
+        listen_under_tls(&node, "192.0.2.11:5061", &format!("{tls}{cluster}{home}"));
+        let output = node.banyan(["check", "node.toml"]);
+        let text = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{text}");
+        [text.contains("home `sip` has no TLS"), text.contains("does not cover")]
+    };
+    assert_eq!(warnings("sip = ['udp:5060']"), [true, false]);
+    assert_eq!(warnings("sip = ['tls:5061']"), [false, true]);
+    assert_eq!(warnings("sip = ['tls:5061']\ntls_name = 'other.example.net'"), [false, true]);
+    assert_eq!(warnings("sip = ['tls:5061']\ntls_name = 'sip.example.net'"), [false, false]);
+}
+
+/// OpenSSL prints the probes of two gateways, of which one is reached through an interface.
+#[test]
+fn t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface() {
+    netns::isolate();
+    let mut node = Node::at_localhost();
+    let authority = Authority::new(node.dir());
+    let certificate = authority.issue("all", &["127.0.0.1", "own.example.net", "second.example.net"]);
+    let interface = "[[interface]]\nname = 'second'\nlisten = ['tls://127.0.0.2:5061']\n\
+                     tls_name = 'second.example.net'\n";
+    let file = node.default_node_file().replace("\"]\ndomain", "\", 'tls://127.0.0.1:5061']\ndomain");
+    let file = file.replace("[sip]\n", "[sip]\ntls_name = 'own.example.net'\n");
+    node.write_node_file(&format!("{file}{}{interface}", section(&certificate, &authority.file())));
+    let servers = [5071, 5072].map(|port| {
+        let mut command = Command::new("openssl");
+        command.args(["s_server", "-quiet", "-accept", &format!("127.0.0.1:{port}"), "-cert"]);
+        Process::start(command.arg(&certificate), &node.dir().join(format!("{port}.log"))).unwrap()
+    });
+    node.start();
+    node.apply(
+        "[[gateway]]\nname = 'first'\ntargets = ['sip:127.0.0.1:5071;transport=tls']\nprobe.interval = '1s'\n\
+         [[gateway]]\nname = 'second'\ntargets = ['sip:127.0.0.1:5072;transport=tls']\nprobe.interval = '1s'\n\
+         access.interface = 'second'\n",
+    );
+    for (server, name) in servers.iter().zip(["own.example.net", "second.example.net"]) {
+        wait::until("a probe arrives", || server.output().contains("Content-Length"));
+        assert!(server.output().contains(&format!("SIP/2.0/TLS {name}:5061")), "{}", server.output());
+    }
 }
 
 /// Its node file with this listener and no other.

@@ -79,6 +79,8 @@ pub enum Input {
     Borrowed(Side, Option<Vec<u16>>),
     /// Sending on this flow failed: the connection was refused or closed.
     Unreachable(Flow),
+    /// The peer or the network has closed the connection of this flow. Messages in either direction may be lost.
+    Disconnected(Flow),
     /// The answer to `Output::Locate`; empty if the name leads nowhere.
     Located(Vec<Hop>),
     /// The results of the lookups that were pending at the call's arrival.
@@ -99,10 +101,10 @@ pub enum Input {
     Latched(Side, u8, SocketAddr),
     /// The answer to `RelayChange::Count`.
     Counted {
-        /// Whether media of the caller has arrived at this node.
-        ingress: bool,
+        /// When the caller's last packet arrived at this node.
+        ingress: Option<Instant>,
         /// The same of the callee.
-        egress: bool,
+        egress: Option<Instant>,
     },
     /// The answer to `RelayChange::LastPacket`: when the last packet of either peer arrived at this node.
     LastPacket(Option<Instant>),
@@ -224,7 +226,7 @@ pub enum RelayChange {
     Attach(u8, u16, Option<Box<Attachment>>),
     /// Keep a stream's audio from recorders, files and listeners, or end that.
     Pause(u8, bool),
-    /// Report which peers have sent media, as `Input::Counted`.
+    /// Report when each peer has last sent media, as `Input::Counted`.
     Count,
     /// Report when the last packet arrived, as `Input::LastPacket`; or call `Call::heard_again` if that is not known.
     LastPacket,
@@ -249,12 +251,23 @@ pub enum Event {
     PeerError(&'static str),
     /// A host sent 503 with Retry-After: send it no requests for this many seconds.
     Rests(SocketAddr, u32),
+    /// A carrier's host has failed an INVITE, so it may have lost our registration.
+    HostFailed(SocketAddr, HostFailure),
     /// Media flowed one way only for longer than the trunk's `silence`.
     OneWayAudio(Side),
     /// Both peers know that the call is in another home now.
     Rehomed,
     /// A peer could not or may not be sent the address of the new home.
     NotRehomed(Side),
+}
+
+/// How a host has failed a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HostFailure {
+    /// It has not responded.
+    Silent,
+    /// It has responded with 403 or 503.
+    Rejected,
 }
 
 /// The results of the lookups about a caller.

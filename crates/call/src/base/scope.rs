@@ -155,6 +155,12 @@ impl Scope {
         self.wall
     }
 
+    /// The wall time of an earlier instant.
+    pub fn wall_at(&self, at: Instant) -> WallTime {
+        let ago = i64::try_from(self.now.since(at).as_millis()).unwrap_or(i64::MAX);
+        WallTime(self.wall.0.saturating_sub(ago))
+    }
+
     /// The inputs for planning a further leg of a call with these facts.
     pub fn routing<'a>(&'a self, facts: &'a record::Facts) -> trunk::Routing<'a> {
         let caller = facts.presented.as_deref().unwrap_or_default();

@@ -125,6 +125,7 @@ impl Call {
                 if media.is_resumed() && invite.flow().remote.ip() != flow.remote.ip() {
                     *invite.flow_mut() = flow;
                 }
+                self.callee_responded();
                 self.go_on(None, Some((message, flow)));
             }
         } else if let Some(exchange) = dialogs.receive_response(cx, &of) {
@@ -173,6 +174,9 @@ impl Call {
 
     /// The far side has responded to the request of an exchange.
     fn exchange_answered(&mut self, index: usize, status: u16, message: &OwnedMessage) {
+        if self.caller_responded(index, status) {
+            return;
+        }
         let Call { cx, media, dialogs, dialer, abandoned, .. } = self;
         if !dialogs.legs().is_bridged() && dialogs.exchanges().request(index).is_some() {
             return self.in_early_dialog(index, |it| it.offer_answered(index, status, message));
@@ -212,9 +216,10 @@ impl Call {
 
     pub(super) fn unreachable(&mut self, flow: Flow) {
         self.services.iter_mut().for_each(|it| it.unreachable(self.cx.now(), flow));
-        let invite = self.dialer.as_mut().and_then(|it| it.invite_mut());
-        if let Some(invite) =
-            invite.filter(|it| (it.flow().remote, it.flow().transport) == (flow.remote, flow.transport))
+        let callee_waits = self.ringing_peer_unreachable(flow);
+        if !callee_waits
+            && let Some(invite) = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut())
+            && (invite.flow().remote, invite.flow().transport) == (flow.remote, flow.transport)
         {
             invite.handle(self.cx.now(), ClientInput::TransportError);
             self.go_on(None, None);
@@ -382,7 +387,7 @@ impl Call {
     /// RFC 3261 §13.3.1.4: a caller that never acknowledges is sent BYE.
     pub(super) fn never_acknowledged(&mut self) {
         self.dialogs.stop_awaiting_ack();
-        self.hang_up(Hangup::ours("no ACK"));
+        self.hang_up(self.dialogs.backdated(Hangup::ours("no ACK"), Side::Ingress));
         self.end_setup();
         self.dialogs.send_queued(&mut self.cx, &mut self.media, Side::Ingress);
     }

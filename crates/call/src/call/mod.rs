@@ -1,5 +1,6 @@
 //! The state machine of one call: its parts, the dispatch of inputs to them, and its termination.
 
+mod connections;
 mod control;
 mod inbound;
 mod restore;
@@ -19,6 +20,7 @@ use crate::base::identity::Identity;
 use crate::base::io::{Arrival, Event, Input, Output, TakePorts};
 use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
 use crate::base::sides::Sides;
+use crate::call::connections::ConnectionChecks;
 use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::deferred::Deferred;
@@ -58,6 +60,8 @@ pub struct Call {
     deferred: Deferred,
     transfers: Option<Box<Transfers>>,
     services: Option<Box<Services>>,
+    /// Present once a connection was lost.
+    connection_checks: Option<Box<ConnectionChecks>>,
 }
 
 impl Call {
@@ -109,7 +113,19 @@ impl Call {
     fn empty(cx: Scope, media: Media) -> Call {
         let (invitation, dialer, application, dialogs, abandoned, deferred, transfers, services) =
             Default::default();
-        Call { cx, invitation, dialer, application, dialogs, abandoned, media, deferred, transfers, services }
+        Call {
+            cx,
+            invitation,
+            dialer,
+            application,
+            dialogs,
+            abandoned,
+            media,
+            deferred,
+            transfers,
+            services,
+            connection_checks: None,
+        }
     }
 
     /// The call's id.
@@ -123,7 +139,7 @@ impl Call {
         if matches!(self.cx.stage(), Stage::Gone) {
             return false;
         }
-        self.dialogs.follow_bindings(&mut self.cx, &mut self.media, false);
+        self.dialogs.follow_bindings(&mut self.cx, &mut self.media, Sides::default());
         true
     }
 
@@ -142,6 +158,7 @@ impl Call {
             Input::Found(findings) => self.found(*findings),
             Input::Applied(outcome) => self.applied(outcome),
             Input::Unreachable(flow) => self.unreachable(flow),
+            Input::Disconnected(flow) => self.disconnected(flow),
             Input::Located(hops) => self.dial(|dialer, cx, media| dialer.located(cx, media, hops)),
             Input::PeerLocated(name, hops) => {
                 dialogs.peer_located(cx, &name, &hops);
@@ -275,6 +292,7 @@ impl Call {
             self.dialer.as_ref().and_then(|it| it.invite()?.poll_timeout()),
             self.dialogs.poll_timeout(),
             self.abandoned.poll_timeout(),
+            self.connection_checks.as_ref().and_then(|checks| checks.poll_timeout()),
             self.services.as_ref().and_then(|it| it.poll_timeout(&self.cx)),
             self.application.as_ref().and_then(|it| it.poll_timeout(&self.cx)),
         ];
@@ -395,6 +413,7 @@ impl Call {
     fn tend(&mut self) {
         self.connect_placed();
         self.run(|it| it.tend());
+        self.tend_ringing_checks();
         // A replacement is checked when it is committed, before its audio flows, and when it is proposed, for a successor.
         self.inherit_pause_of_new_leg();
         while let Some(hangup) = self.transfers.is_some().then(|| self.transferring().tend()).flatten() {
@@ -441,6 +460,7 @@ impl Call {
         self.media.release(&mut self.cx);
         self.cx.forsake();
         self.services = None;
+        self.connection_checks = None;
         (self.invitation, self.dialer, self.dialogs, self.abandoned, self.deferred, self.transfers) =
             Default::default();
     }

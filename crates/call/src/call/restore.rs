@@ -105,6 +105,7 @@ impl Call {
     ) {
         self.application = Application::restore(&self.cx, record, time).filter(|_| !cancelled).map(Box::new);
         if self.application.as_ref().is_some_and(|it| !it.is_connecting()) {
+            self.check_restored_ringing(false);
             return self.run(|it| it.receive(IvrEvent::Begun));
         }
         if let (Some(application), Some(dialer)) = (&self.application, &mut self.dialer) {
@@ -121,6 +122,7 @@ impl Call {
             self.give_up();
             self.conclude_cancelled();
         }
+        self.check_restored_ringing(early.iter().any(|progress| progress.attempt == record.attempt));
     }
 
     /// Begins the current attempt of a record again, under its own number. `rings` is an early dialog of it.
@@ -175,9 +177,11 @@ impl Call {
             // RFC 3261 §13.3.1.4: a caller that never acknowledged is sent BYE.
             return self.hang_up(Hangup::ours("no ACK"));
         }
-        let last_alive = confirm.answered_at.0.saturating_add(i64::try_from(lasted.as_millis()).unwrap_or(0));
+        let unattended = cx.context().bindings.former_holder_seen_at().map(|at| cx.now().since(at));
+        let known = lasted.saturating_sub(unattended.unwrap_or_default());
+        let last_alive = confirm.answered_at.0.saturating_add(i64::try_from(known.as_millis()).unwrap_or(0));
         dialogs.check_liveness(cx, WallTime(last_alive), strays);
-        dialogs.follow_bindings(cx, media, true);
+        dialogs.follow_bindings(cx, media, Sides { ingress: true, egress: true });
         if let Some(pending) = &record.reinvite {
             pending_invite::resume(dialogs, cx, media, pending, &confirm.leg(pending.side).local_sdp);
         }

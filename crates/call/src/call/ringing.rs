@@ -8,7 +8,7 @@ use sip::{Message, OwnedMessage};
 use transaction::ClientInput;
 
 use crate::base::hangup::Hangup;
-use crate::base::io::{Event, Findings};
+use crate::base::io::{Event, Findings, HostFailure};
 use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
 use crate::call::Call;
 use crate::dialogs::message::Verdict;
@@ -175,6 +175,16 @@ impl Call {
         let Call { cx, media, dialogs, application, dialer: Some(dialer), .. } = self else { return };
         if !dialer.fail(cx, response.clone()) {
             return;
+        }
+        let failure = match (status, &response) {
+            (403 | 503, Some(_)) => Some(HostFailure::Rejected),
+            (_, None) if !dialer.has_response() => Some(HostFailure::Silent),
+            _ => None,
+        };
+        if let (Some(failure), Some(invite)) = (failure, dialer.invite())
+            && cx.party_of(Side::Egress).is_some_and(|party| party.trunk().is_none())
+        {
+            cx.report(Event::HostFailed(invite.flow().remote, failure));
         }
         if is_cancelled {
             return self.conclude_as_cancelled();

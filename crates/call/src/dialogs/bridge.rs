@@ -54,7 +54,9 @@ impl Dialogs {
         let received = self.dialog_mut(side)?.receive_request(&view, description(&view).is_some(), draw);
         if received.is_ok() {
             self.follow_request(cx, media, side, flow);
-            self.liveness.iter_mut().for_each(|it| it.received(side));
+            if let Some(liveness) = &mut self.liveness {
+                liveness.received(cx, side);
+            }
         }
         let (method, index) = (view.method()?, self.exchanges.open(cx.times(), request, received.is_err()));
         match received {
@@ -201,7 +203,9 @@ impl Dialogs {
         let (view, draw, exchange) = (message.view(), cx.draw(), self.exchanges.get_mut(index)?);
         let (status, sent, has_sdp) = (view.status()?, exchange.sent.as_mut()?, description(&view).is_some());
         let (side, kind) = (sent.side, exchange.kind.clone());
-        self.liveness.iter_mut().for_each(|it| it.answered(side, status));
+        if let Some(liveness) = &mut self.liveness {
+            liveness.answered(cx, side, status);
+        }
         let answered = self
             .legs
             .get_mut(side)
@@ -492,7 +496,9 @@ impl Dialogs {
     /// Handles a failure to send along a flow.
     pub fn unreachable(&mut self, cx: &mut Scope, flow: Flow) -> Option<Hangup> {
         self.await_connection(cx, flow);
-        for sent in self.exchanges.all_sent().filter(|it| it.goes_along(flow) && it.again_at.is_none()) {
+        for sent in
+            self.exchanges.all_sent().filter(|sent| sent.fails_with(cx, flow) && sent.again_at.is_none())
+        {
             sent.client.handle(cx.now(), ClientInput::TransportError);
         }
         let mut fired = self.exchanges.pump(cx);

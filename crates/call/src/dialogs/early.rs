@@ -79,6 +79,7 @@ impl Dialogs {
         let cseq = dialog.take_cseq().ok()?;
         match method {
             Method::Prack => dialog.write_rack(&mut extra, dialog.state().invite_cseq),
+            Method::Options => {}
             _ => cx.push_abilities(&mut extra, side),
         }
         dialog.sent_request(method, cseq, !sdp.is_empty());
@@ -99,6 +100,13 @@ impl Dialogs {
         if let Some(sent) = self.start_early(cx, (Side::Egress, fork, flow), Method::Prack, answer) {
             self.exchanges.open_own(cx, Kind::Prack, sent);
         }
+    }
+
+    /// Sends OPTIONS in an early dialog with the caller. Returns the number of its exchange.
+    pub fn probe_caller(&mut self, cx: &mut Scope, fork: usize, flow: Flow) -> Option<u32> {
+        let sent = self.start_early(cx, (Side::Ingress, fork, flow), Method::Options, &[])?;
+        self.exchanges.open_own(cx, Kind::of(Method::Options), sent);
+        self.exchanges.iter().next_back().map(|exchange| exchange.number)
     }
 
     /// Passes the offer of an exchange on in an UPDATE, to a side of an early dialog along a flow.

@@ -183,6 +183,8 @@ pub(crate) struct Sent {
     pub(super) succeeded: bool,
     /// When it is sent again, while it waits for its peer to open a connection.
     pub(super) again_at: Option<Instant>,
+    /// Since when it waits for that.
+    pub(super) waits_since: Option<Instant>,
 }
 
 impl Sent {
@@ -201,7 +203,19 @@ impl Sent {
             }
             _ => Client::Other(NonInviteClient::start(now, times, flow.is_reliable(), bytes.clone())),
         };
-        Sent { side, flow, branch, cseq, bytes, client, body, ack: None, succeeded: false, again_at: None }
+        Sent {
+            side,
+            flow,
+            branch,
+            cseq,
+            bytes,
+            client,
+            body,
+            ack: None,
+            succeeded: false,
+            again_at: None,
+            waits_since: None,
+        }
     }
 
     /// Whether it went to a side and has no final response.
@@ -212,6 +226,12 @@ impl Sent {
     /// Whether it goes to the host of a flow. The port is ignored: a peer without a connection is dialled at another.
     pub(super) fn goes_along(&self, flow: Flow) -> bool {
         self.flow.remote.ip() == flow.remote.ip() && self.flow.transport == flow.transport
+    }
+
+    /// Whether a failure to send along a flow concerns it. Not if it took another connection, which is open.
+    pub(super) fn fails_with(&self, identity: &Identity, flow: Flow) -> bool {
+        let own = self.flow.connection;
+        self.goes_along(flow) && (own == flow.connection || !identity.context().bindings.is_open(own))
     }
 
     /// A re-INVITE was refused: its ACK, now and for each repetition.

@@ -1,6 +1,6 @@
-//! Checks that the peers of a restored call are still in it, since a BYE may have arrived while no node was receiving.
-//! A peer that sends no media is probed with an in-dialog OPTIONS; 481, 408 or a timeout means that it has left (RFC
-//! 3261 §12.2.1.2).
+//! Checks that the peers of an answered call are still in it, after a takeover or the loss of a connection. A BYE may
+//! have been lost then. A peer on a stream, or one that sends no media, is probed with an in-dialog OPTIONS; 481, 408 or a
+//! timeout means that it has left (RFC 3261 §12.2.1.2).
 
 use std::time::Duration;
 
@@ -15,54 +15,95 @@ use crate::base::sides::Sides;
 use crate::dialogs::{Dialogs, Queued};
 use crate::media::Media;
 
-/// The wait for media after a restore, and the interval between checks.
-const LOOK: Duration = Duration::from_secs(5);
-
-/// The liveness of the peers since the call was restored.
+/// The checks of a call's peers.
 #[derive(Debug)]
 pub(crate) struct Liveness {
-    /// Until when the call is known to have been up.
-    last_alive: WallTime,
-    restored: Instant,
-    /// Peers that have given no sign of life since.
-    unknown: Sides<bool>,
+    /// Absent for a peer that is not in doubt.
+    checks: Sides<Option<Check>>,
+    /// When the call was restored, if it was.
+    restored: Option<Instant>,
     next_look: Instant,
-    /// When a peer that has answered no probe counts as gone.
+}
+
+/// The check of one peer.
+#[derive(Clone, Copy, Debug)]
+struct Check {
+    /// Media that arrives from this time on is a sign of life.
+    began: Instant,
+    /// Until when the peer is known to have been in the call.
+    last_alive: WallTime,
+    /// Whether it has given no sign of life since `began`.
+    is_unknown: bool,
+    /// When it is probed, whatever signs it has given before.
+    probe_at: Option<Instant>,
+    /// When it counts as gone, if it has answered no probe.
     deadline: Instant,
 }
 
 impl Liveness {
-    /// A message or media of a peer has arrived.
-    pub fn received(&mut self, side: Side) {
-        *self.unknown.of_mut(side) = false;
+    /// A message of a peer has arrived.
+    pub fn received(&mut self, cx: &Scope, side: Side) {
+        if let Some(check) = self.checks.of_mut(side) {
+            check.is_unknown = false;
+            check.last_alive = cx.wall();
+        }
     }
 
     /// Notes a peer's response. 100, 408 and 481 prove nothing, since a proxy may have sent them.
-    pub fn answered(&mut self, side: Side, status: u16) {
+    pub fn answered(&mut self, cx: &Scope, side: Side, status: u16) {
         if !matches!(status, 100 | 408 | 481) {
-            self.received(side);
+            self.received(cx, side);
         }
+    }
+
+    fn is_unknown(&self, side: Side) -> bool {
+        self.checks.of(side).is_some_and(|check| check.is_unknown)
     }
 
     /// Whether both peers may still talk through the former holder, beyond a split of the link. Then the call keeps its
     /// channels and credit, and that node reports its end.
     fn may_go_on_elsewhere(&self, cx: &Scope) -> bool {
-        let limit = cx.context().bindings.kept_elsewhere_for();
-        self.unknown.ingress && self.unknown.egress && limit.is_some_and(|it| cx.now() < self.restored + it)
+        let Some((restored, limit)) = self.restored.zip(cx.context().bindings.kept_elsewhere_for()) else {
+            return false;
+        };
+        self.is_unknown(Side::Ingress) && self.is_unknown(Side::Egress) && cx.now() < restored + limit
     }
 
-    /// Leaves time for a whole probe after the next check.
+    /// Leaves time for a whole probe after the next look.
     fn postpone(&mut self, cx: &Scope) {
-        self.deadline = cx.now() + LOOK * 2 + cx.times().give_up();
+        for side in Side::BOTH {
+            if let Some(check) = self.checks.of_mut(side) {
+                check.deadline = cx.now() + LOOK * 2 + cx.times().give_up();
+            }
+        }
     }
 
     pub fn poll_timeout(&self) -> Instant {
-        self.next_look
+        let probes = Side::BOTH.into_iter().filter_map(|side| self.checks.of(side).as_ref()?.probe_at);
+        probes.fold(self.next_look, Instant::min)
+    }
+}
+
+impl Check {
+    fn new(cx: &Scope, last_alive: WallTime, probe_at: Option<Instant>) -> Check {
+        let deadline = cx.now() + LOOK + cx.times().give_up();
+        Check { began: cx.now(), last_alive, is_unknown: true, probe_at, deadline }
+    }
+
+    /// Takes the time of the peer's last packet. `is_expected`: it would send media while it is in the call.
+    fn note_packet(&mut self, cx: &Scope, at: Instant, is_expected: bool) {
+        if at >= self.began {
+            self.is_unknown = false;
+            self.last_alive = self.last_alive.max(cx.wall_at(at));
+        } else if self.is_unknown && is_expected && self.began.since(at) <= UNNOTICED_MAX {
+            // It may have hung up long before the loss of its connection showed here.
+            self.last_alive = self.last_alive.min(cx.wall_at(at));
+        }
     }
 }
 
 impl Dialogs {
-    /// Begins to check the peers of a call that was up at `last_alive`. Legs in `told` get a re-INVITE anyway.
+    /// Begins to check the peers of a restored call that was up at `last_alive`. Legs in `told` get a re-INVITE anyway.
     ///
     /// A message that a process read from a stream but did not commit is lost with it, and is not retransmitted, since
     /// TCP acknowledged it (RFC 3261 §17.1.2.1). A BYE lost like this would leave an orphaned call. So a leg on a stream
@@ -71,60 +112,126 @@ impl Dialogs {
         if planted("left-unasked") {
             return;
         }
-        let (unknown, next_look) = (Sides { ingress: true, egress: true }, cx.now() + LOOK);
-        let deadline = next_look + cx.times().give_up();
+        let on_stream = Sides::from_fn(|side| {
+            self.legs.get(side).is_some_and(|leg| leg.flow.is_reliable()) && !told.of(side)
+        });
+        // A dead node closes nothing, so a peer can still write its BYE into the old connection after the first probe.
+        let has_died = cx.context().bindings.former_holder_seen_at().is_some();
+        let checks = Sides::from_fn(|side| {
+            let probe_at = (has_died && *on_stream.of(side)).then(|| cx.now() + RESET_WITHIN);
+            Some(Check::new(cx, last_alive, probe_at))
+        });
         self.liveness =
-            Some(Box::new(Liveness { last_alive, restored: cx.now(), unknown, next_look, deadline }));
-
-        let on_streams = self.legs.iter().filter(|leg| leg.flow.is_reliable() && !told.of(leg.side()));
-        self.queued.extend(on_streams.map(|leg| (leg.side(), Queued::Presence)));
-    }
-
-    /// Whether a peer has given no sign of life since the call was restored.
-    pub const fn is_checking_liveness(&self) -> bool {
-        self.liveness.is_some()
-    }
-
-    /// Asks for the relay's packet counters when the next check is due.
-    pub fn liveness_timeout(&mut self, cx: &mut Scope) {
-        if let Some(liveness) = self.liveness.as_mut().filter(|it| it.next_look <= cx.now()) {
-            liveness.next_look = cx.now() + LOOK;
-            cx.relay(RelayChange::Count);
+            Some(Box::new(Liveness { checks, restored: Some(cx.now()), next_look: cx.now() + LOOK }));
+        for side in Side::BOTH.into_iter().filter(|side| *on_stream.of(*side)) {
+            self.queued.push((side, Queued::Presence));
         }
     }
 
-    /// Takes those counters. A peer without media gets OPTIONS; past the deadline it counts as gone.
-    pub fn counted(&mut self, cx: &mut Scope, media: &Media, has_sent: Sides<bool>) -> Option<Hangup> {
+    /// Probes the peer of a side after `delay`. Its connection is lost, or was while the call rang.
+    pub fn check_peer(&mut self, cx: &Scope, side: Side, delay: Duration) {
+        let new =
+            || Box::new(Liveness { checks: Sides::default(), restored: None, next_look: cx.now() + LOOK });
+        let probe_at = cx.now() + delay;
+        match self.liveness.get_or_insert_with(new).checks.of_mut(side) {
+            Some(check) if check.is_unknown => {
+                check.probe_at = Some(check.probe_at.map_or(probe_at, |at| at.min(probe_at)));
+            }
+            check => *check = Some(Check::new(cx, cx.wall(), Some(probe_at))),
+        }
+    }
+
+    /// Whether a peer has given no sign of life since the call was restored, or since it lost its connection.
+    pub fn is_checking_liveness(&self) -> bool {
+        self.liveness
+            .as_ref()
+            .is_some_and(|liveness| Side::BOTH.into_iter().any(|side| liveness.is_unknown(side)))
+    }
+
+    /// Asks for the times of the peers' last packets when a look or a probe is due.
+    pub fn liveness_timeout(&mut self, cx: &mut Scope) {
+        let Some(liveness) = self.liveness.as_mut().filter(|liveness| liveness.poll_timeout() <= cx.now())
+        else {
+            return;
+        };
+        liveness.next_look = cx.now() + LOOK;
+        let mut due = Vec::new();
+        for side in Side::BOTH {
+            let Some(check) = liveness.checks.of_mut(side) else { continue };
+            if check.probe_at.is_none_or(|at| at > cx.now()) {
+                continue;
+            }
+            if cx.is_answered() {
+                if !check.is_unknown {
+                    *check = Check::new(cx, check.last_alive, None);
+                }
+                check.probe_at = None;
+                due.push(side);
+            } else {
+                // The answer is being committed, or a flow is dialling.
+                *check = Check::new(cx, check.last_alive, Some(cx.now() + PROBE_POSTPONED));
+            }
+        }
+        for side in due {
+            self.ask_presence(cx, side);
+        }
+        cx.relay(RelayChange::Count);
+    }
+
+    /// Takes those times. A peer without media gets OPTIONS; past its deadline it counts as gone.
+    pub fn counted(
+        &mut self,
+        cx: &mut Scope,
+        media: &Media,
+        last_packet: Sides<Option<Instant>>,
+    ) -> Option<Hangup> {
         for side in Side::BOTH {
             let liveness = self.liveness.as_mut()?;
-            match self.legs.get(side).filter(|leg| !leg.dialog.is_ended() && !has_sent.of(side)) {
-                _ if !liveness.unknown.of(side) => {}
+            let Some(check) = liveness.checks.of_mut(side) else { continue };
+            if let Some(at) = *last_packet.of(side) {
+                check.note_packet(cx, at, media.is_expected_from(side));
+            }
+            let check = *check;
+            if !check.is_unknown || check.probe_at.is_some() || cx.now() < check.began + MEDIA_WAIT {
+                continue;
+            }
+            match self.legs.get(side).filter(|leg| !leg.dialog.is_ended()) {
                 // Nothing can arrive from it, so its silence proves nothing.
                 Some(leg) if cx.awaits_address(leg.flow) => liveness.postpone(cx),
                 Some(_) if liveness.may_go_on_elsewhere(cx) => {
                     liveness.postpone(cx);
                     self.ask_presence(cx, side);
                 }
-                Some(_) if cx.now() < liveness.deadline => self.ask_presence(cx, side),
+                Some(_) if cx.now() < check.deadline => self.ask_presence(cx, side),
                 // A peer on a stream that need not send media may just not have connected again.
                 Some(leg) if !leg.flow.is_reliable() || media.is_expected_from(side) => {
                     return Some(
                         self.backdated(Hangup::silent(side, "no media and no answer to a probe"), side),
                     );
                 }
-                _ => liveness.received(side),
+                _ => liveness.received(cx, side),
             }
         }
-        self.liveness.take_if(|it| it.unknown == Sides::default());
+        let is_settled =
+            |check: &Option<Check>| check.is_none_or(|check| !check.is_unknown && check.probe_at.is_none());
+        self.liveness
+            .take_if(|liveness| is_settled(&liveness.checks.ingress) && is_settled(&liveness.checks.egress));
         None
     }
 
-    /// A peer has left without a BYE that was received. If that was before a restore, the call ended at its last sign
-    /// of life.
-    pub(super) fn backdated(&self, hangup: Hangup, side: Side) -> Hangup {
-        Hangup {
-            at: self.liveness.as_ref().filter(|it| *it.unknown.of(side)).map(|it| it.last_alive),
-            ..hangup
-        }
+    /// A peer has left without a BYE that was received. If it was in doubt, the call ended at its last sign of life.
+    pub fn backdated(&self, hangup: Hangup, side: Side) -> Hangup {
+        let check = self.liveness.as_ref().and_then(|liveness| *liveness.checks.of(side));
+        Hangup { at: check.filter(|check| check.is_unknown).map(|check| check.last_alive), ..hangup }
     }
 }
+
+/// The interval between looks at the media of a peer in doubt.
+const LOOK: Duration = Duration::from_secs(5);
+/// The time for which a peer may be without media before that causes a probe.
+const MEDIA_WAIT: Duration = Duration::from_secs(4);
+/// By this time after a takeover, the former holder's connections are reset.
+const RESET_WITHIN: Duration = Duration::from_secs(2);
+const PROBE_POSTPONED: Duration = Duration::from_secs(1);
+/// TCP keep-alives find a lost connection within this time.
+const UNNOTICED_MAX: Duration = Duration::from_secs(60);

@@ -135,6 +135,24 @@ impl Identity {
         self.with_rules(side, out).into()
     }
 
+    /// A provisional response without a body, which opens the caller's early dialog if it does not know that yet.
+    pub fn early_response(
+        &self,
+        invite: &Message<'_>,
+        flow: Flow,
+        status: u16,
+        dialog: &DialogState,
+    ) -> Bytes {
+        let mut out = Vec::with_capacity(512);
+        let mut writer =
+            response_to(&mut out, invite, status, b"", Some(dialog.local_tag.as_bytes()), flow.remote);
+        writer.copy(invite, Name::RecordRoute);
+        self.push_contact(writer.buffer(), Side::Ingress, &flow, invite.uri().is_some_and(is_sips));
+        self.push_abilities(writer.buffer(), Side::Ingress);
+        writer.end();
+        self.with_rules(Side::Ingress, out).into()
+    }
+
     /// A provisional answer as the caller wants it.
     fn rung<'r>(&self, status: u16, reason: &'r [u8], has_description: bool) -> (u16, &'r [u8]) {
         let is_silent = status == 183 && !has_description;

@@ -13,7 +13,7 @@ pub(crate) mod invite;
 pub(crate) mod leg;
 pub(crate) mod liveness;
 pub(crate) mod message;
-mod moves;
+pub(crate) mod moves;
 pub(crate) mod new_invite;
 pub(crate) mod outbound;
 pub(crate) mod pending_invite;

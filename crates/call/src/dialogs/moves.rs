@@ -4,19 +4,26 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use machine::Machine;
 use machine::museum::planted;
 use record::{Change, Flow, Side};
 use sip::Uri;
+use transaction::NonInviteClient;
 use trunk::{Party, Registered};
 
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
+use crate::base::sides::Sides;
 use crate::dialogs::Dialogs;
-use crate::dialogs::leg::{Leg, Role};
+use crate::dialogs::exchange::Client;
+use crate::dialogs::leg::Role;
 use crate::media::Media;
 
 /// The retry interval for a request whose peer has lost its connection.
-const RECONNECT: Duration = Duration::from_millis(500);
+pub(crate) const RECONNECT: Duration = Duration::from_millis(500);
+/// How long the transaction of a BYE is put off while it waits for a connection. A PBX whose first attempt to reconnect
+/// fails often tries again after a minute.
+const BYE_WAIT_MAX: Duration = Duration::from_secs(64);
 
 impl Dialogs {
     /// The flow of the leg with a side's role, to be changed.
@@ -37,12 +44,20 @@ impl Dialogs {
         }
     }
 
-    /// A leg that is where its account is registered follows that registration. `is_restored`: its connection is gone.
-    pub fn follow_bindings(&mut self, cx: &mut Scope, media: &mut Media, is_restored: bool) {
+    /// A leg that is where its account is registered follows that registration. `disconnected`: the sides whose
+    /// connection has just been lost.
+    pub fn follow_bindings(&mut self, cx: &mut Scope, media: &mut Media, disconnected: Sides<bool>) {
         for side in Side::BOTH {
             let Some(leg) = self.legs.get_mut(side) else { return };
-            let is_lost = is_restored && leg.flow.is_reliable();
-            let Some((id, remote)) = binding(cx, leg, is_lost) else { continue };
+            let is_lost =
+                leg.flow.is_reliable() && (*disconnected.of(side) || leg.flow.connection == Flow::CAME);
+            let peer = KnownPeer {
+                side,
+                flow: leg.flow,
+                binding: leg.binding,
+                contact: &leg.dialog.state().remote_target,
+            };
+            let Some((id, remote)) = peer.binding(cx, is_lost) else { continue };
             leg.binding = Some(id);
             if is_lost || remote != leg.flow.remote {
                 let flow = Flow {
@@ -58,9 +73,17 @@ impl Dialogs {
     /// Requests along `flow` could not be sent. Where only their peer can open a connection, they wait for one, as long as
     /// their transactions last.
     pub(super) fn await_connection(&mut self, cx: &Scope, flow: Flow) {
-        for sent in self.exchanges.all_sent().filter(|it| it.goes_along(flow) && !it.client.is_final()) {
+        for sent in
+            self.exchanges.all_sent().filter(|sent| sent.fails_with(cx, flow) && !sent.client.is_final())
+        {
             if self.legs.get(sent.side).is_some_and(|leg| leg.binding.is_some()) {
                 sent.again_at.get_or_insert(cx.now() + RECONNECT);
+                let since = *sent.waits_since.get_or_insert(cx.now());
+                if sent.bytes.starts_with(b"BYE ") && cx.now().since(since) < BYE_WAIT_MAX {
+                    let mut client = NonInviteClient::start(cx.now(), cx.times(), true, sent.bytes.clone());
+                    let _sent_by_reconnect = client.poll_output();
+                    sent.client = Client::Other(client);
+                }
             }
         }
     }
@@ -94,27 +117,46 @@ impl Dialogs {
     }
 }
 
-/// The id and the source address of the binding of a leg's peer, if the peer is reachable only there. `is_lost`: the leg's
-/// connection is gone, and the peer may have registered over another.
-fn binding(identity: &Identity, leg: &Leg, is_lost: bool) -> Option<(u32, SocketAddr)> {
-    let Party::Trunk { name, account: Some(account) } = identity.party_of(leg.side())? else { return None };
-    let all = identity.context().bindings.all_of(name, *account);
-    let usable = || {
-        let usable = all.iter().filter(|(_, it)| it.is_source && it.transport == leg.flow.transport);
-        usable.filter_map(|(id, it)| Some((*id, SocketAddr::new(it.host.ip()?, it.port?), it)))
-    };
-    let mut similar = usable().filter(|(_, remote, it)| is_lost && is_same_device(leg, it, *remote));
-    let found = usable()
-        .find(|(id, ..)| leg.binding == Some(*id))
-        .or_else(|| usable().find(|(_, remote, _)| *remote == leg.flow.remote))
-        .or_else(|| similar.next().filter(|_| similar.next().is_none()));
-    found.map(|(id, remote, _)| (id, remote))
+/// What a call knows of a peer, to find its registration.
+pub(crate) struct KnownPeer<'a> {
+    pub side: Side,
+    pub flow: Flow,
+    /// The id of the binding at which it was last found.
+    pub binding: Option<u32>,
+    pub contact: &'a str,
 }
 
-/// Whether a registration is that of a leg's peer. Several devices may use one account.
-fn is_same_device(leg: &Leg, binding: &Registered, remote: SocketAddr) -> bool {
-    let (registered, target) =
-        (Uri::parse(binding.uri.as_bytes()), Uri::parse(leg.dialog.state().remote_target.as_bytes()));
-    let (Ok(registered), Ok(target)) = (registered, target) else { return false };
-    registered.host == target.host && (remote.ip() == leg.flow.remote.ip() || registered.user == target.user)
+impl KnownPeer<'_> {
+    /// The id and the source address of its binding, if it is reachable only there. `is_lost`: its connection is gone, and
+    /// it may have registered over another.
+    pub fn binding(&self, identity: &Identity, is_lost: bool) -> Option<(u32, SocketAddr)> {
+        let Party::Trunk { name, account: Some(account) } = identity.party_of(self.side)? else {
+            return None;
+        };
+        let all = identity.context().bindings.all_of(name, *account);
+        let usable = || {
+            let usable =
+                all.iter().filter(|(_, found)| found.is_source && found.transport == self.flow.transport);
+            usable
+                .filter_map(|(id, found)| Some((*id, SocketAddr::new(found.host.ip()?, found.port?), found)))
+        };
+        let mut similar =
+            usable().filter(|(_, remote, found)| is_lost && self.is_same_device(found, *remote));
+        let found = usable()
+            .find(|(id, ..)| self.binding == Some(*id))
+            .or_else(|| usable().find(|(_, remote, _)| *remote == self.flow.remote))
+            .or_else(|| similar.next().filter(|_| similar.next().is_none()));
+        found.map(|(id, remote, _)| (id, remote))
+    }
+
+    /// Whether a registration is this peer's. Several devices may use one account.
+    fn is_same_device(&self, binding: &Registered, remote: SocketAddr) -> bool {
+        let (Ok(registered), Ok(contact)) =
+            (Uri::parse(binding.uri.as_bytes()), Uri::parse(self.contact.as_bytes()))
+        else {
+            return false;
+        };
+        registered.host == contact.host
+            && (remote.ip() == self.flow.remote.ip() || registered.user == contact.user)
+    }
 }

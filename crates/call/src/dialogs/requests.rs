@@ -148,8 +148,14 @@ impl Dialogs {
     /// Sends an in-dialog OPTIONS, to find out whether a peer is still there.
     pub(super) fn ask_presence(&mut self, cx: &mut Scope, side: Side) {
         let is_reachable = self.legs.get(side).is_some_and(|leg| !cx.awaits_address(leg.flow));
-        if cx.is_answered() && is_reachable && !self.is_sending(side, Method::Options) {
+        let is_queued =
+            self.queued.iter().any(|(at, queued)| *at == side && matches!(queued, Queued::Presence));
+        if !cx.is_answered() || !is_reachable || is_queued || self.is_sending(side, Method::Options) {
+            return;
+        }
+        if !self.queue_if_blocked(cx, side, || Queued::Presence) {
             self.send_own(cx, side, Method::Options, Vec::new(), None);
+            self.keep_numbers(cx, side);
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use machine::{Instant, WallTime};
+use machine::Instant;
 use record::Side;
 use sdp::{Direction, Session};
 
@@ -73,8 +73,7 @@ impl Media {
             cx.set_timer(CallTimer::MediaTimeout, it.interval());
             return None;
         }
-        let ago = i64::try_from(cx.now().since(it.last_alive).as_millis()).unwrap_or_default();
-        Some(Hangup { at: Some(WallTime(cx.wall().0 - ago)), ..Hangup::ours("media.timeout") })
+        Some(Hangup { at: Some(cx.wall_at(it.last_alive)), ..Hangup::ours("media.timeout") })
     }
 
     /// Whether no stream is `sendrecv` at both peers.

@@ -28,16 +28,27 @@ impl<'a> Addresses<'a> {
         out.extend_from_slice(b"<sip:");
         push_user(out, user);
         out.push(b'@');
-        let brackets =
-            if self.domain.contains(':') && !self.domain.starts_with('[') { ["[", "]"] } else { [""; 2] };
-        for part in [brackets[0], self.domain, brackets[1]] {
-            out.extend_from_slice(part.as_bytes());
-        }
+        self.push_host(out);
         if self.user_phone && trunk::is_number(user) {
             out.extend_from_slice(b";user=phone");
         }
         out.extend_from_slice(rest.as_bytes());
         out.push(b'>');
+    }
+
+    /// Writes a name-addr without a user.
+    pub fn push_domain(self, out: &mut Vec<u8>) {
+        out.extend_from_slice(b"<sip:");
+        self.push_host(out);
+        out.push(b'>');
+    }
+
+    fn push_host(self, out: &mut Vec<u8>) {
+        let brackets =
+            if self.domain.contains(':') && !self.domain.starts_with('[') { ["[", "]"] } else { [""; 2] };
+        for part in [brackets[0], self.domain, brackets[1]] {
+            out.extend_from_slice(part.as_bytes());
+        }
     }
 
     /// Writes a whole line. `parameters` follow the brackets.

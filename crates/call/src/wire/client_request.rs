@@ -7,10 +7,11 @@ use bytes::Bytes;
 use machine::museum::planted;
 use record::{CallId, Challenged, Flow};
 use sip::{Contact, Message, Method, Name, NameAddr, Uri, Writer, push_number};
-use trunk::{SipTarget, Transport};
+use trunk::{Party, SipTarget, Transport};
 
+use crate::wire::address::Addresses;
 use crate::wire::challenge::{self, ChallengedRequest};
-use crate::wire::context::Context;
+use crate::wire::context::{Context, settings};
 use crate::wire::{header_rules, route};
 
 /// A request to a target of a carrier's, in a series of its own.
@@ -86,16 +87,14 @@ impl ClientRequest<'_> {
     }
 
     /// Builds an OPTIONS that probes how the target would answer an INVITE (RFC 3261 §11.1). `route`: its Route set.
-    pub fn options(&self, route: &[String]) -> Bytes {
+    pub fn options(&self, party: Option<&Party>, route: &[String]) -> Bytes {
         let uri = self.uri();
         let mut out = Vec::with_capacity(512);
         let mut writer = self.begin(&mut out, Method::Options, &uri);
         for route in route {
             writer.header(Name::Route, &[route.as_bytes()]);
         }
-        let tag = self.tag();
-        let from: [&[u8]; 4] = [b"<sip:", self.context.domain.as_bytes(), b">;tag=", tag.as_bytes()];
-        writer.header(Name::From, &from);
+        writer.header(Name::From, &[&self.sender(party), b";tag=", self.tag().as_bytes()]);
         writer.header(Name::To, &[b"<", uri.as_bytes(), b">"]);
         writer.header(Name::CallId, &[self.call_id().as_bytes()]);
         writer.cseq(self.cseq, Method::Options);
@@ -106,6 +105,34 @@ impl ClientRequest<'_> {
         contact.extend_from_slice(b">\r\nAccept: application/sdp\r\n");
         writer.end();
         out.into()
+    }
+
+    /// The address in From, as in a call to the party. It has no user where a call has its caller's number.
+    fn sender(&self, party: Option<&Party>) -> Vec<u8> {
+        let resources = &self.context.resources;
+        let settings = party.and_then(|party| settings(resources, party));
+        let account = match party {
+            Some(Party::Gateway { name }) => {
+                resources.gateways.get(name).and_then(|gateway| gateway.accounts.first())
+            }
+            Some(Party::Trunk { name, .. }) => {
+                resources.trunks.get(name).and_then(|trunk| trunk.accounts.first())
+            }
+            None => None,
+        };
+        let user = match settings.and_then(|settings| settings.outbound.from_user.as_deref()) {
+            None | Some("{caller}") => "",
+            Some("{account}") => account.map_or("", |account| &account.username),
+            Some(fixed) => fixed,
+        };
+        let mut out = Vec::with_capacity(64);
+        let addresses = Addresses::to(settings, &self.context.domain);
+        if user.is_empty() {
+            addresses.push_domain(&mut out);
+        } else {
+            addresses.push(&mut out, None, user, "");
+        }
+        out
     }
 
     fn push_our_host(&self, out: &mut Vec<u8>) {
@@ -394,7 +421,7 @@ mod tests {
         let target = SipTarget::parse("sip:desk@192.0.2.1:5080;transport=tcp").expect("a URI");
         let (context, id) = (context(), CallId(3));
         let bytes = ClientRequest { context: &context, id, flow, target: &target, series: id, cseq: 1 };
-        let bytes = bytes.options(&["<sip:edge.example;lr>".to_owned()]);
+        let bytes = bytes.options(None, &["<sip:edge.example;lr>".to_owned()]);
         let text = String::from_utf8(bytes.to_vec()).expect("text");
         assert!(
             text.starts_with("OPTIONS sip:192.0.2.1:5080;transport=tcp SIP/2.0\r\nVia: SIP/2.0/TCP "),

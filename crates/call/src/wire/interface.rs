@@ -8,6 +8,7 @@ use record::Flow;
 use sip::{push_host_port, push_number};
 use trunk::{Name, Party, Transport};
 
+use crate::wire::client_request::push_name;
 use crate::wire::context::{Context, settings};
 
 /// One bound signalling address of a home, with the addresses that go with it.
@@ -19,6 +20,8 @@ pub struct Interface {
     pub bound: IpAddr,
     /// The host in Via and Contact, if it differs.
     pub advertise: Option<Arc<str>>,
+    /// The host in Via and Contact over TLS, which our certificate covers.
+    pub tls_name: Option<Arc<str>>,
     /// The address of its RTP sockets.
     pub media: IpAddr,
     /// The address in SDP, if it differs.
@@ -34,6 +37,7 @@ impl Interface {
             name: None,
             bound: address,
             advertise: None,
+            tls_name: None,
             media: address,
             media_advertise: None,
             local_networks: Vec::new(),
@@ -120,9 +124,11 @@ impl Context {
     /// Writes our host and port as the peer of a flow is to use them.
     pub(crate) fn push_address(&self, out: &mut Vec<u8>, flow: &Flow) {
         let interface = self.interface_at(flow.local.ip()).or(self.interfaces.first());
-        let Some(host) =
-            interface.filter(|it| !it.is_local(flow.remote.ip())).and_then(|it| it.advertise.as_ref())
-        else {
+        let public = interface.filter(|interface| !interface.is_local(flow.remote.ip()));
+        if push_name(out, flow.transport, flow.local, || public?.tls_name.as_deref()) {
+            return;
+        }
+        let Some(host) = public.and_then(|interface| interface.advertise.as_ref()) else {
             return push_host_port(out, flow.local);
         };
         out.extend_from_slice(host.as_bytes());

@@ -244,8 +244,7 @@ pub(crate) fn target_address(target: &trunk::Target) -> Option<SocketAddr> {
 /// A peer that sends on a new connection has lost the old one, even if we have not noticed. Our requests use the
 /// new connection from now on (OpenSIPS/opensips#3903).
 pub(crate) fn follow_connection(known: &mut Flow, received: Flow) {
-    let ends = |flow: &Flow| (flow.transport, flow.local, flow.remote.ip());
-    if ends(known) == ends(&received) {
+    if known.has_same_ends(received) {
         known.connection = received.connection;
     }
 }

@@ -102,6 +102,6 @@ fn after_a_takeover_the_time_does_not_run_until_both_peers_have_reached_the_succ
     w.after(seconds(30));
     assert!(w.take("BYE").is_empty() && w.proposed.is_empty());
     w.last_packet = Some(w.now);
-    w.input(Input::Counted { ingress: true, egress: true });
+    w.input(Input::Counted { ingress: Some(w.now), egress: Some(w.now) });
     assert_eq!(ends_after(&mut w, 20), 49_000);
 }

@@ -170,7 +170,8 @@ fn restored(has_sent: [bool; 2]) -> World {
     w.commit_all();
     w.after(Duration::from_secs(5));
     assert!(w.is_counting);
-    w.input(Input::Counted { ingress: has_sent[0], egress: has_sent[1] });
+    let [ingress, egress] = has_sent.map(|has_sent| has_sent.then_some(w.now));
+    w.input(Input::Counted { ingress, egress });
     w
 }
 
@@ -199,7 +200,7 @@ fn a_peer_that_sends_nothing_at_all_is_gone_and_one_that_answers_is_not() {
             w.receive(CALLER, &response(&probe, "405 No", "", "", ""));
         }
         w.after(Duration::from_secs(35));
-        w.input(Input::Counted { ingress: false, egress: true });
+        w.input(Input::Counted { ingress: None, egress: Some(w.now) });
         w.commit_all();
         assert_eq!(w.cdrs.first().map(call::Cdr::duration_ms), (!answers).then_some(60_000));
     }

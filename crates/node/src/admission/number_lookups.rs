@@ -134,7 +134,7 @@ impl NumberLookups {
         end: Instant,
         tell: oneshot::Sender<Result<Listing, Arc<str>>>,
     ) {
-        let Some(flow) = self.locator.way_to(&home, &server, 0).await else { return };
+        let Some(flow) = self.locator.flows_to(&home, &server).await.first().copied() else { return };
         let (context, user, series) = (home.context(), query.user(), self.site.chance.name());
         let requests = |id, cseq| {
             let request = ClientRequest { context: &context, id, flow, target: &server, series, cseq };

@@ -45,6 +45,11 @@ impl CallDirectory {
         debug_assert!(self.by_key.len() <= self.by_id.len(), "each INVITE key belongs to a live call");
     }
 
+    /// Whether a call is unanswered.
+    pub(crate) fn is_in_setup(&self, id: CallId) -> bool {
+        self.by_id.get(&id).is_some_and(|entry| entry.is_in_setup)
+    }
+
     /// The thread that carries a call.
     pub(crate) fn thread(&self, id: CallId) -> Option<usize> {
         self.by_id.get(&id).map(|entry| entry.thread)

@@ -84,6 +84,11 @@ impl Dispatcher {
         self.load().0
     }
 
+    /// Whether a call is unanswered.
+    pub(crate) fn is_in_setup(&self, id: CallId) -> bool {
+        lock(&self.common.directory).is_in_setup(id)
+    }
+
     /// The number of unanswered calls.
     pub(crate) fn in_setup(&self) -> usize {
         self.load().1

@@ -35,6 +35,7 @@ use crate::observe::metrics::{Drop, Metrics, add, sub};
 use crate::runtime::mailbox::{Lag, Mailbox};
 use crate::runtime::wheel::Wheel;
 use crate::sip::bindings::ExpiringAddresses;
+use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::locator::Locator;
 use crate::sip::outlet::Outlet;
 use crate::sip::response_cache::ResponseCache;
@@ -55,6 +56,7 @@ pub(crate) struct Common {
     pub(crate) directory: Mutex<CallDirectory>,
     /// Hosts that have asked for a pause with Retry-After.
     pub(crate) resting: Arc<ExpiringAddresses>,
+    pub(crate) failed_hosts: Arc<FailedHosts>,
 }
 
 /// A call that is to get an actor.
@@ -231,6 +233,7 @@ impl Calls {
                 // The evicted call's peer never sent its ACK, and newer calls need the room.
                 leaving.into_iter().for_each(|leaving| self.abandon(leaving));
             }
+            Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
             Event::Rests(host, seconds) => {
                 self.common.resting.note(host, Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX));
             }
@@ -432,6 +435,9 @@ fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         Event::PeerError(what) => {
             add(&metrics.peer_errors);
             tracing::warn!(call = %id, what, "a peer broke the protocol");
+        }
+        Event::HostFailed(host, failure) => {
+            tracing::debug!(call = %id, %host, ?failure, "a carrier's host has failed")
         }
         Event::Rehomed => {
             add(&metrics.rehomed);

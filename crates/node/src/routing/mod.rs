@@ -2,4 +2,5 @@
 
 pub(crate) mod account_registration;
 pub(crate) mod invite;
+pub(crate) mod stream_sink;
 pub(crate) mod switch;

@@ -4,14 +4,14 @@
 //! and retransmissions of answered requests are found in tables. Any other request may begin a call.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use call::{CallId, Context, Flow, Input, NodeId, route};
 use machine::museum::planted;
 use sip::verdict::{self, Rules, Verdict};
 use sip::{Framing, Message, Method, OwnedMessage, ParseError};
-use transport::{ClientCertificate, Peer, Sink, Standing};
+use transport::Standing;
 use trunk::Transport;
 
 use crate::admission::authenticator::{Authenticator, Caller};
@@ -25,11 +25,11 @@ use crate::observe::refused_sources::{Rule, Wanted};
 use crate::routing::account_registration::AccountRegistrations;
 use crate::routing::invite::Invites;
 use crate::sip::bindings::{ExpiringAddresses, RegisteredAddresses, UNDIALLED};
-use crate::sip::client_certificate;
 use crate::sip::client_request::{ClientRequests, Heard};
+use crate::sip::connection_calls::ConnectionCalls;
 use crate::sip::forwarding::{Forwarded, Forwarding};
 use crate::sip::incoming::{Incoming, is_named};
-use crate::sip::transport_layer::{TransportLayer, flow};
+use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
 use crate::site::home::{Home, Homes};
 
@@ -58,6 +58,7 @@ pub(crate) struct Switch {
     /// The addresses of registered accounts, for authorising OPTIONS.
     pub(crate) whereabouts: RegisteredAddresses,
     pub(crate) undialled: Arc<ExpiringAddresses>,
+    pub(crate) connection_calls: Mutex<ConnectionCalls>,
     /// The protocol rules for requests whose trunk is not known yet.
     pub(crate) rules: Rules,
 }
@@ -98,7 +99,7 @@ impl Switch {
     }
 
     /// Routes one message. Returns whether its source is known.
-    fn received(&self, home: &Arc<Home>, flow: Flow, bytes: &[u8], framing: Framing) -> Standing {
+    pub(super) fn received(&self, home: &Arc<Home>, flow: Flow, bytes: &[u8], framing: Framing) -> Standing {
         let Some(trace_buffer) = &self.site.trace_buffer else {
             return self.route(home, flow, bytes, framing);
         };
@@ -121,7 +122,7 @@ impl Switch {
     }
 
     /// Handles bytes that do not parse: responds if that is possible and the source is known.
-    fn broken(
+    pub(super) fn broken(
         &self,
         home: &Arc<Home>,
         flow: Flow,
@@ -158,6 +159,7 @@ impl Switch {
             self.site.metrics.dropped(Drop::Malformed);
             return Standing::Stranger;
         }
+        self.transport.forget_request(&incoming.message);
         if let Some(request) = route::client_request(&incoming.context.secret, &incoming.message)
             && self.requests.answered(request, incoming)
         {
@@ -249,6 +251,7 @@ impl Switch {
             incoming,
             &Rules { extensions: self.rules.extensions.and(sip::verdict::Extensions::SIPREC), ..self.rules },
         ) {
+            self.transport.follow_dialog(call, incoming.flow, message);
             incoming.deliver(&self.calls, call);
         }
         Standing::Known
@@ -347,6 +350,7 @@ impl Switch {
         let framing = if flow.transport == Transport::Udp { Framing::Datagram } else { Framing::Stream };
         let Ok(message) = OwnedMessage::parse(message, framing) else { return };
         let view = message.view();
+        self.transport.forget_request(&view);
         let named = if view.is_request() { route::request(&view) } else { route::response(&view) };
         let call =
             named.or_else(|| call::replaced_call(&view).filter(|call| self.calls.has(*call))).or_else(|| {
@@ -359,7 +363,7 @@ impl Switch {
     }
 
     /// Notifies the call or client transaction whose message could not be sent over a stream.
-    fn unreachable(&self, flow: Flow, bytes: Bytes) {
+    pub(super) fn unreachable(&self, flow: Flow, bytes: Bytes) {
         if flow.transport == Transport::Tcp && flow.connection == 0 {
             self.undialled.note(flow.remote, UNDIALLED);
         }
@@ -368,6 +372,7 @@ impl Switch {
         }
         let Ok(message) = OwnedMessage::parse(bytes, Framing::Stream) else { return };
         let view = message.view();
+        self.transport.forget_request(&view);
         if let Some(request) = route::client_request(&self.site.secret, &view).filter(|_| view.is_request()) {
             self.requests.tell(request, || Heard::Unreachable);
             return;
@@ -385,84 +390,11 @@ impl Switch {
 }
 
 /// The call that has sent a message. Our requests name it in the branch, our responses in the To tag.
-fn sender_of(message: &Message<'_>) -> Option<CallId> {
+pub(super) fn sender_of(message: &Message<'_>) -> Option<CallId> {
     if message.is_request() { route::response(message) } else { route::request(message) }
 }
 
 /// Whether any trunk or gateway admits the source.
-fn is_known(context: &Context, flow: &Flow) -> bool {
+pub(super) fn is_known(context: &Context, flow: &Flow) -> bool {
     context.resources.is_known(flow.remote, flow.transport, flow.local.port())
-}
-
-/// Routes messages from streams like datagrams.
-#[derive(Clone, Default)]
-pub(crate) struct StreamSink(Arc<OnceLock<Weak<Switch>>>);
-
-impl StreamSink {
-    /// Delivers all further messages to `switch`.
-    pub(crate) fn attach(&self, switch: &Arc<Switch>) {
-        // Attached once; a second node would have a sink of its own.
-        let _ = self.0.set(Arc::downgrade(switch));
-    }
-
-    fn switch(&self) -> Option<Arc<Switch>> {
-        self.0.get()?.upgrade()
-    }
-
-    fn context(&self, peer: Peer) -> Option<Arc<Context>> {
-        Some(self.switch()?.homes.at(peer.local)?.context())
-    }
-}
-
-impl Sink for StreamSink {
-    /// A source that no trunk or gateway admits may connect where there is room, since a peer of a call need not be admitted.
-    /// So may a banned one: its request may be an emergency call.
-    fn welcome(&self, peer: Peer) -> Option<Standing> {
-        let switch = self.switch()?;
-        let context = switch.homes.at(peer.local)?.context();
-        let flow = flow(peer);
-        if is_named(&context, &flow) {
-            return Some(Standing::Known);
-        }
-        if switch.authenticator.is_banned(peer.remote.ip()) {
-            return Some(Standing::Stranger);
-        }
-        Some(if is_known(&context, &flow) { Standing::Known } else { Standing::Stranger })
-    }
-
-    fn asks_certificate(&self, peer: Peer) -> bool {
-        self.context(peer).is_some_and(|it| it.resources.demands_certificate(peer.remote, peer.local.port()))
-    }
-
-    fn client_certificate(&self, peer: Peer, message: &[u8]) -> ClientCertificate {
-        self.context(peer).map(|it| client_certificate::of(&it.resources, message)).unwrap_or_default()
-    }
-
-    fn message(&self, peer: Peer, message: Bytes) -> Standing {
-        let Some(switch) = self.switch() else { return Standing::Stranger };
-        let Some(home) = switch.homes.at(peer.local) else { return Standing::Stranger };
-        switch.received(&home, flow(peer), &message, Framing::Stream)
-    }
-
-    fn unframeable(&self, peer: Peer, error: ParseError, head: Bytes) {
-        let Some(switch) = self.switch() else { return };
-        if let Some(home) = switch.homes.at(peer.local) {
-            let context = home.context();
-            switch.broken(&home, flow(peer), &head, error, &context);
-        }
-    }
-
-    fn sent(&self, peer: Peer, message: &[u8]) {
-        let Some(switch) = self.switch() else { return };
-        if let Some(trace_buffer) = &switch.site.trace_buffer {
-            let flow = flow(peer);
-            trace_buffer.record_sent((flow.transport, flow.local, flow.remote), message);
-        }
-    }
-
-    fn unreachable(&self, peer: Peer, message: Bytes) {
-        if let Some(switch) = self.switch() {
-            switch.unreachable(flow(peer), message);
-        }
-    }
 }

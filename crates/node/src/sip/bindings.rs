@@ -35,7 +35,21 @@ pub(crate) struct Located {
     pub(crate) awaited: Arc<Mutex<Option<Duration>>>,
     /// How long a former holder may keep the home's address without a lease.
     pub(crate) kept_for: Option<Duration>,
+    pub(crate) clock: Arc<dyn Clock>,
+    /// Present if the home's former holder has died.
+    pub(crate) death: Option<Death>,
 }
+
+/// The death of a home's former holder.
+#[derive(Clone, Copy)]
+pub(crate) struct Death {
+    /// When that node was last known to run.
+    pub(crate) seen_at: Instant,
+    pub(crate) taken_over_at: Instant,
+}
+
+/// A call that is rebuilt later than this after a takeover has been carried here.
+const TAKEOVER_MAX: Duration = Duration::from_secs(5);
 
 impl Located {
     /// The next hop to a binding from this home.
@@ -185,6 +199,11 @@ impl Bindings for Located {
 
     fn source_towards(&self, peer: SocketAddr) -> Option<IpAddr> {
         self.network.source_towards(peer)
+    }
+
+    fn former_holder_seen_at(&self) -> Option<Instant> {
+        let death = self.death?;
+        (self.clock.now().since(death.taken_over_at) < TAKEOVER_MAX).then_some(death.seen_at)
     }
 
     fn kept_elsewhere_for(&self) -> Option<Duration> {

@@ -83,13 +83,6 @@ impl Locator {
         (question, records)
     }
 
-    /// The flow from a home to a target; each of the `failed` attempts selects the next host. `None` if the name does
-    /// not resolve, or the home has no suitable socket.
-    pub(crate) async fn way_to(&self, home: &Home, target: &SipTarget, failed: usize) -> Option<Flow> {
-        let flows = self.flows_to(home, target).await;
-        flows.get(failed % flows.len().max(1)).copied()
-    }
-
     /// The flows from a home to the hosts of a target.
     pub(crate) async fn flows_to(&self, home: &Home, target: &SipTarget) -> Vec<Flow> {
         let context = home.context();

@@ -3,6 +3,8 @@
 pub(crate) mod bindings;
 pub(crate) mod client_certificate;
 pub(crate) mod client_request;
+pub(crate) mod connection_calls;
+pub(crate) mod failed_hosts;
 pub(crate) mod forwarding;
 pub(crate) mod held_sends;
 pub(crate) mod incoming;
@@ -13,3 +15,4 @@ pub(crate) mod source_names;
 pub(crate) mod stateless;
 pub(crate) mod target_names;
 pub(crate) mod transport_layer;
+pub(crate) mod unanswered;

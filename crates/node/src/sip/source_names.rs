@@ -1,15 +1,15 @@
 //! Resolves the host names that admit sources: those in `access.hosts` and in gateways' targets. The resulting
 //! addresses are part of this node's own view of the resources and are not replicated.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::join_all;
-use machine::Instant;
+use machine::{ClusterTime, Instant};
 use trunk::locate::RecordKind;
-use trunk::{Hosts, Question, Resources, Transport, Wanted};
+use trunk::{Host, Hosts, Question, Resources, Transport, Wanted};
 
 use crate::lock;
 use crate::sip::locator::Locator;
@@ -54,6 +54,8 @@ pub(crate) struct SourceNames {
     homes: Arc<Homes>,
     locator: Arc<Locator>,
     resolved: Mutex<ResolvedNames>,
+    /// The servers of each name that have a binding of ours, with its expiry. DNS need not list them any more.
+    registrars: Mutex<BTreeMap<(String, IpAddr), ClusterTime>>,
     /// The names in trunks' targets, which admit no source.
     pub(crate) targets: Arc<TargetNames>,
 }
@@ -62,7 +64,14 @@ impl SourceNames {
     /// Creates it with no names resolved.
     pub(crate) fn new(site: Arc<Site>, homes: Arc<Homes>, locator: Arc<Locator>) -> SourceNames {
         let targets = Arc::new(TargetNames::new(site.clone()));
-        SourceNames { site, homes, locator, resolved: Mutex::default(), targets }
+        SourceNames {
+            site,
+            homes,
+            locator,
+            resolved: Mutex::default(),
+            registrars: Mutex::default(),
+            targets,
+        }
     }
 
     /// Resolves the names again when the resources have changed, and periodically. The DNS cache enforces the TTLs.
@@ -88,9 +97,36 @@ impl SourceNames {
             let addresses = self.addresses_of(&name).await;
             (name, addresses)
         });
-        let hosts: Hosts = join_all(found).await.into_iter().filter(|(_, found)| !found.is_empty()).collect();
+        let mut hosts: Hosts = join_all(found).await.into_iter().collect();
+        self.add_registrars(&mut hosts);
+        hosts.retain(|_, addresses| !addresses.is_empty());
         if lock(&self.resolved).end(hosts) {
             self.publish();
+        }
+    }
+
+    /// Adds the servers that have a binding of ours to the addresses of their names.
+    fn add_registrars(&self, hosts: &mut Hosts) {
+        let mut registrars = lock(&self.registrars);
+        self.site.cluster.read(|state| {
+            for (way, expires) in
+                state.enrolments().filter_map(|(_, _, registration)| registration.way.as_ref())
+            {
+                let next_hop = state.resources().proxy_to(&way.target).unwrap_or(&way.target);
+                if let Host::Name(name) = &next_hop.host {
+                    let until = registrars.entry((name.clone(), way.address.ip())).or_default();
+                    *until = (*until).max(*expires);
+                }
+            }
+        });
+        let now = self.site.cluster.time();
+        registrars.retain(|_, until| now < *until);
+        for (name, address) in registrars.keys() {
+            if let Some(addresses) = hosts.get_mut(name)
+                && let Err(position) = addresses.binary_search(address)
+            {
+                addresses.insert(position, *address);
+            }
         }
     }
 

@@ -4,10 +4,10 @@
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
-use call::{Flow, Heard, NodeId};
-use cluster::Cluster;
+use call::{CallId, Flow, Heard, NodeId, route};
 use sip::{Framing, Message};
 use transport::{Counters, Outbox, Peer, Streams, Witness};
 use trunk::Transport;
@@ -16,12 +16,16 @@ use trunk::settings::Nat;
 use crate::lock;
 use crate::sip::forwarding::Forwarding;
 use crate::sip::held_sends::{HeldMessage, HeldSends, Owner};
+use crate::sip::unanswered::{Lost, Unanswered};
 use crate::site::Site;
 use crate::site::home::{Home, Homes, Sockets};
 use crate::site::lease::{CHECKS, Lease};
 
 /// The number of lease checks for which a message outside calls is held: as long as a silent node counts as alive.
 const CHECKS_MAX: u32 = CHECKS;
+/// The longest wait for the connections of a home to close, and the interval at which that is checked.
+const CLOSE_MAX: Duration = Duration::from_millis(500);
+const CLOSE_POLL: Duration = Duration::from_millis(1);
 
 /// Sends all messages of a node.
 pub(crate) struct TransportLayer {
@@ -30,12 +34,13 @@ pub(crate) struct TransportLayer {
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) further: Vec<Arc<Outbox>>,
     pub(crate) streams: Streams,
-    cluster: Cluster,
+    site: Arc<Site>,
     homes: Arc<Homes>,
     lease: Arc<Lease>,
     forwarding: Arc<Forwarding>,
     /// Messages for streams that wait for a lease or for their address.
     held: Mutex<HeldSends>,
+    unanswered: Mutex<Unanswered>,
     /// Whether a home's address comes to this machine only after its calls.
     brings_addresses: bool,
     /// Receives the messages between calls of the cluster.
@@ -52,7 +57,7 @@ impl TransportLayer {
 
     /// The layer over these streams, without sockets.
     pub(crate) fn new(
-        site: &Site,
+        site: &Arc<Site>,
         counters: Arc<Counters>,
         streams: Streams,
         homes: Arc<Homes>,
@@ -74,8 +79,9 @@ impl TransportLayer {
             homes,
             lease,
             forwarding,
-            cluster: site.cluster.cluster().clone(),
+            site: site.clone(),
             held: Mutex::default(),
+            unanswered: Mutex::default(),
             loopback: OnceLock::new(),
             brings_addresses: site.world.addresses.is_some(),
         }
@@ -134,12 +140,78 @@ impl TransportLayer {
         let free = lock(&self.held).take(|local| self.lease.may_send_from(local));
         for HeldMessage { owner, flow, bytes } in free {
             // A node that was evicted may get a lease before it has released its former homes.
-            let is_held =
-                |(home, epoch)| self.cluster.read(|state| state.holds(self.cluster.node(), home, epoch));
+            let is_held = |(home, epoch)| {
+                self.site.cluster.read(|state| state.holds(self.site.cluster.node(), home, epoch))
+            };
             if owner.is_none_or(is_held) {
                 self.send_for(owner, flow, bytes);
             }
         }
+    }
+
+    /// Notes a message that was written to a connection. A request is kept until its response.
+    pub(crate) fn note_request(&self, flow: Flow, message: &Message<'_>) {
+        if message.is_request()
+            && let Some(sender) = self.sender_of(message)
+        {
+            let timeout = self.site.config.times.give_up();
+            lock(&self.unanswered).insert(self.site.now(), timeout, sender, flow, message);
+        }
+    }
+
+    /// Forgets a request, given its response or the request itself.
+    pub(crate) fn forget_request(&self, message: &Message<'_>) {
+        let mut unanswered = lock(&self.unanswered);
+        if !unanswered.is_empty()
+            && let Some(sender) = self.sender_of(message)
+        {
+            unanswered.remove(sender, message);
+        }
+    }
+
+    /// The call or client transaction in the branch of a request of ours.
+    fn sender_of(&self, message: &Message<'_>) -> Option<CallId> {
+        route::response(message).or_else(|| route::client_request(&self.site.secret, message))
+    }
+
+    /// Sends the unanswered requests of a lost connection on another. Returns those that were sent twice already.
+    pub(crate) fn resend_requests(&self, lost: Flow) -> Vec<Bytes> {
+        let mut failed = Vec::new();
+        let requests = lock(&self.unanswered).connection_lost(self.site.now(), lost.connection);
+        // Nothing listens at the source of a registration.
+        let is_registered = self.forwarding.registered_connection(&lost).is_some();
+        let flow = if is_registered { Flow { connection: Flow::CAME, ..lost } } else { lost };
+        for request in requests {
+            match request {
+                Lost::Once(bytes) => self.send(flow, bytes),
+                Lost::Twice(bytes) => failed.push(bytes),
+            }
+        }
+        failed
+    }
+
+    /// The peer of a call has sent a request along `flow`. The requests of its dialog that are held, or unanswered on an
+    /// older connection, take that connection.
+    pub(crate) fn follow_dialog(&self, call: CallId, flow: Flow, request: &Message<'_>) {
+        if !flow.is_reliable() {
+            return;
+        }
+        let call_id = request.call_id().unwrap_or_default();
+        lock(&self.held).follow(call_id, flow);
+        let may_move = |old: Flow| {
+            // Only the call knows whether an inbound TLS connection may replace one that we have opened.
+            let is_allowed = flow.transport == Transport::Tcp || self.streams.is_inbound(old.connection);
+            is_allowed && old.has_same_ends(flow)
+        };
+        let requests = lock(&self.unanswered).superseded(call, call_id, flow, may_move);
+        for bytes in requests {
+            self.send(flow, bytes);
+        }
+    }
+
+    /// Forgets the requests whose transactions have timed out.
+    pub(crate) fn expire(&self) {
+        lock(&self.unanswered).expire(self.site.now());
     }
 
     /// Protects the connection of a received message from eviction, if that message belongs to an emergency call.
@@ -162,7 +234,7 @@ impl TransportLayer {
 
     fn send_over_stream(&self, flow: Flow, bytes: Bytes) {
         if let Some((node, registered)) = self.connection_elsewhere(flow, &bytes) {
-            if node == self.cluster.node() {
+            if node == self.site.cluster.node() {
                 return self.streams.send(peer(registered), bytes);
             }
             if self.forwarding.leave_by(node, &registered, &bytes) {
@@ -230,12 +302,19 @@ impl TransportLayer {
 
     /// Stops sending from a home and closes its connections.
     pub(crate) fn leave(&self, home: &Home) {
-        let addresses = home.context().addresses.clone();
-        for (_, at) in &addresses {
+        for (_, at) in &home.context().addresses {
             self.outboxes().for_each(|outbox| outbox.remove(*at));
             lock(&self.held).forget(*at);
         }
-        self.streams.close_where(|local| addresses.iter().any(|(_, at)| *at == local));
+        self.streams.close_where(|local| home.listens_at(local));
+    }
+
+    /// Waits until the sockets of a home's connections are closed. Once its address is gone, no FIN can leave.
+    pub(crate) async fn connections_closed(&self, home: &Home) {
+        let deadline = self.site.now() + CLOSE_MAX;
+        while self.streams.has_connections(|local| home.listens_at(local)) && self.site.now() < deadline {
+            self.site.sleep(CLOSE_POLL).await;
+        }
     }
 }
 

@@ -32,6 +32,8 @@ pub struct NodeConfig {
     pub listen: Vec<(Transport, SocketAddr)>,
     /// The address in Via and Contact, if it differs from the bound one.
     pub advertise: Option<String>,
+    /// The host in Via and Contact over TLS.
+    pub tls_name: Option<String>,
     /// Peers in these networks are told the bound addresses.
     pub local_networks: Vec<ipnet::IpNet>,
     /// Further interfaces, of the node and of floating homes.
@@ -124,6 +126,7 @@ impl NodeConfig {
             seat: NodePlacement::default(),
             listen,
             advertise: None,
+            tls_name: None,
             local_networks: Vec::new(),
             interfaces: Vec::new(),
             home_networks: BTreeMap::new(),

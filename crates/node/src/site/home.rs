@@ -154,6 +154,11 @@ impl Home {
         self.context().interfaces.iter().flat_map(|it| [it.bound, it.media]).collect()
     }
 
+    /// Whether this is one of its SIP addresses.
+    pub(crate) fn listens_at(&self, local: SocketAddr) -> bool {
+        lock(&self.context).addresses.iter().any(|(_, at)| *at == local)
+    }
+
     /// Whether a hook is still moving its addresses to this machine.
     pub(crate) fn awaits_address(&self) -> bool {
         self.has_hook && self.context().bindings.awaits_address().is_some()

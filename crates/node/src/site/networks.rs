@@ -21,6 +21,8 @@ pub struct InterfaceConfig {
     pub listen: Vec<(Transport, SocketAddr)>,
     /// The host in Via and Contact, if it differs from the bound address.
     pub advertise: Option<String>,
+    /// The host in Via and Contact over TLS.
+    pub tls_name: Option<String>,
     /// The address that RTP is bound to; absent: that of each SIP socket.
     pub media: Option<IpAddr>,
     /// The address in SDP, if it differs from the bound one.
@@ -49,6 +51,7 @@ impl InterfaceConfig {
                 name,
                 bound,
                 advertise: advertise.map(Into::into),
+                tls_name: self.tls_name.as_deref().map(Into::into),
                 media,
                 media_advertise,
                 local_networks,
@@ -62,6 +65,8 @@ impl InterfaceConfig {
 pub struct HomeNetwork {
     /// The host in Via and Contact, if it differs from the home's address.
     pub advertise: Option<String>,
+    /// The host in Via and Contact over TLS.
+    pub tls_name: Option<String>,
     /// The address in SDP, if it differs.
     pub media_advertise: Option<IpAddr>,
     /// Peers in these networks are told the home's address.
@@ -144,6 +149,7 @@ impl NodeConfig {
         let first = InterfaceConfig {
             listen: self.listen.clone(),
             advertise: self.advertise.clone(),
+            tls_name: self.tls_name.clone(),
             media: Some(self.media),
             media_advertise: self.media_advertise,
             local_networks: self.local_networks.clone(),
@@ -154,7 +160,7 @@ impl NodeConfig {
 
     /// A floating home as this node serves it.
     pub fn floating_home(&self, home: &FloatingHome) -> HomeConfig {
-        let HomeNetwork { advertise, media_advertise, local_networks, has_hook } =
+        let HomeNetwork { advertise, tls_name, media_advertise, local_networks, has_hook } =
             self.home_networks.get(&home.name).cloned().unwrap_or_default();
         let listen = home
             .sip
@@ -166,6 +172,7 @@ impl NodeConfig {
             home: Some(home.name.clone()),
             listen,
             advertise,
+            tls_name,
             media: None,
             media_advertise,
             local_networks,

@@ -67,7 +67,7 @@ struct NodeReports {
     commits: (SyncSample, SyncSample, Instant),
 }
 
-/// The kinds of query frames between nodes; `refusals.rs` has two more.
+/// The kinds of query frames between nodes; `refusals.rs` and `failed_hosts.rs` have more.
 const REPORT: u8 = 0;
 const HANG_UP: u8 = 1;
 const DEPART: u8 = 2;
@@ -225,6 +225,7 @@ impl Reporter {
         match bytes.split_first() {
             Some((&REPORT, rest)) => {
                 if let Some(report) = read(rest) {
+                    self.keeper.note_report(from);
                     self.compare(from, &report.marks);
                     lock(&self.reports).heard.insert(from, (report, self.site.now()));
                 }

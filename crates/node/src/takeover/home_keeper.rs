@@ -1,7 +1,7 @@
 //! Acquires and releases homes. Acquiring binds the sockets, rebuilds the calls with relayed audio, adds the address, rebuilds
 //! the other calls, and then starts receiving SIP.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +21,7 @@ use crate::admission::overload::Overload;
 use crate::calls::dispatcher::Dispatcher;
 use crate::calls::paid_calls;
 use crate::routing::switch::Switch;
-use crate::sip::bindings::{ExpiringAddresses, Located};
+use crate::sip::bindings::{Death, ExpiringAddresses, Located};
 use crate::sip::source_names::SourceNames;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
@@ -29,6 +29,8 @@ use crate::site::home::{Home, Homes, LINGER, Sockets};
 use crate::site::home_ports::HomePorts;
 use crate::site::replica::Leaving;
 use crate::site::signing_key::SigningKey;
+use crate::takeover::connections::HomeConnections;
+use crate::takeover::former_holders::{FormerHolder, FormerHolders};
 use crate::trunks::supervisor::Trunks;
 use crate::{HomeConfig, StartError, lock};
 
@@ -46,6 +48,8 @@ const LAST_ROUNDS: usize = 2;
 /// The time for which an unacknowledged rejection delays releasing an address: it has been sent three times by then
 /// (RFC 3261 §17.2.1).
 const REFUSALS_MAX: Duration = Duration::from_secs(2);
+/// How long a planned move waits for calls that ring over TCP or TLS. Many PBXs give these up with their connection.
+const RINGING_MAX: Duration = Duration::from_secs(15);
 
 /// The time after which the calls of a dead node stop waiting for a hook, and are offered the node's own address.
 const HOOK_WAIT: Duration = Duration::from_millis(500);
@@ -85,10 +89,20 @@ pub(crate) struct Moves {
     awaits: AtomicBool,
     /// Whether the node has announced that it stops.
     departed: AtomicBool,
-    /// The last other node that held each home.
-    holders: Mutex<BTreeMap<HomeId, NodeId>>,
+    /// Until when a move waits for calls that ring on streams.
+    ringing_until: Mutex<Option<Instant>>,
+    holders: Mutex<FormerHolders>,
     /// Homes that are handed over, and whose media is still relayed.
     lingering: Arc<Mutex<BTreeSet<HomeId>>>,
+}
+
+/// Why a home is released.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Parting {
+    /// This node gives it away, and may use its address until then.
+    Planned,
+    /// Another node may have it already.
+    Lost,
 }
 
 impl HomeKeeper {
@@ -129,9 +143,11 @@ impl HomeKeeper {
         let _one_at_a_time = self.moves.sharing.lock().await;
         let Some(Leaving { id, epoch, is_own }) = self.site.cluster.to_yield() else {
             *lock(&self.moves.movable_since) = None;
+            *lock(&self.moves.ringing_until) = None;
             return false;
         };
-        if is_own && !self.may_close(id) {
+        let must_wait = if is_own { !self.may_close(id) } else { self.waits_for_ringing(id) };
+        if must_wait {
             return false;
         }
         self.site.cluster.cluster().shards().gather(id).await;
@@ -142,7 +158,7 @@ impl HomeKeeper {
         // Not sooner: `tend_homes` leaves such a home whenever any other moves.
         *lock(&self.moves.yielding) = Some(id);
         self.homes.get(id).iter().filter(|home| home.has_hook).for_each(|home| home.linger());
-        self.leave(id).await;
+        self.leave(id, Parting::Planned).await;
         let moved = self.site.cluster.yield_home(id, epoch).await;
         *lock(&self.moves.yielding) = None;
         if !moved {
@@ -150,6 +166,26 @@ impl HomeKeeper {
         }
         self.look();
         moved
+    }
+
+    /// Whether the move of a floating home waits for calls that ring on its connections.
+    pub(crate) fn waits_for_ringing(&self, id: HomeId) -> bool {
+        let is_exhausted = self.site.metrics.supplies.out().is_some() || !self.site.readiness.is_writable();
+        let Some(home) = self.homes.get(id) else { return false };
+        if is_exhausted || self.site.now() >= self.limit_ringing_wait(RINGING_MAX) {
+            return false;
+        }
+        let connections = lock(&self.switch.connection_calls);
+        connections.at(|local| home.listens_at(local)).any(|call| self.calls.is_in_setup(call))
+    }
+
+    /// Ends that wait within `limit`. Returns when it ends.
+    pub(crate) fn limit_ringing_wait(&self, limit: Duration) -> Instant {
+        let latest = self.site.now() + limit.min(RINGING_MAX);
+        let mut until = lock(&self.moves.ringing_until);
+        let end = until.map_or(latest, |until| until.min(latest));
+        *until = Some(end);
+        end
     }
 
     /// Whether this node's own address may be released: no call begins or rings there, and every party accepts the
@@ -183,6 +219,9 @@ impl HomeKeeper {
             }
             self.site.sleep(OPEN_ENDS_POLL).await;
         }
+        self.transport.streams.ignore_attempts(|local| home.listens_at(local));
+        // Connections that are established already are accepted, so that they are closed with the others.
+        tokio::task::yield_now().await;
         home.stop_receiving();
         for _ in 0..LAST_ROUNDS {
             self.calls.settle().await;
@@ -205,7 +244,7 @@ impl HomeKeeper {
                 continue;
             }
             if !is_held {
-                lost.push(self.leave(home.id));
+                lost.push(self.leave(home.id, Parting::Lost));
             }
         }
         // All at once: a lease that came while one home's calls stop would announce the others' addresses again.
@@ -256,8 +295,11 @@ impl HomeKeeper {
         sockets: Sockets,
     ) -> Result<(), StartError> {
         let ports = HomePorts::new(self.ports(config, held.home)?);
-        let awaited = Arc::new(Mutex::new(config.has_hook.then(|| self.hook_wait(held.home))));
-        let context = self.context(config, held, &sockets, ports.clone(), awaited.clone());
+        let former = self.site.cluster.read(|state| lock(&self.moves.holders).take(state, held.home));
+        // Calls do not wait for the hook if a living node has handed the home over.
+        let hook_wait = if matches!(former, FormerHolder::Alive) { Duration::ZERO } else { HOOK_WAIT };
+        let awaited = Arc::new(Mutex::new(config.has_hook.then_some(hook_wait)));
+        let context = self.context(config, held, &sockets, ports.clone(), awaited.clone(), former);
         let home = Arc::new(Home::new(config, context, ports));
         self.transport.bind(&sockets);
         self.homes.insert(home.clone());
@@ -278,7 +320,7 @@ impl HomeKeeper {
             && !is_lost()
             && let Err(error) = self.add_addresses(&home).await
         {
-            self.leave(home.id).await;
+            self.leave(home.id, Parting::Lost).await;
             return Err(error);
         }
         count += self.rebuild_all(direct).await;
@@ -286,7 +328,7 @@ impl HomeKeeper {
             tracing::info!(home = %home.name, calls = count, "calls taken over");
         }
         if is_lost() {
-            self.leave(home.id).await;
+            self.leave(home.id, Parting::Lost).await;
         } else if config.has_hook {
             // Other homes don't wait for it. Releasing the home ends the task.
             home.listens(self.site.spawn("hook", self.clone().run_hook(home.clone(), sockets, awaited)));
@@ -304,6 +346,7 @@ impl HomeKeeper {
         sockets: &Sockets,
         ports: Arc<HomePorts>,
         awaited: Arc<Mutex<Option<Duration>>>,
+        former: FormerHolder,
     ) -> Context {
         let own = || self.homes.all().into_iter().find(|home| home.name.as_str() == self.site.config.name);
         let may_be_kept = !config.has_hook && config.name.as_str() != self.site.config.name;
@@ -324,6 +367,11 @@ impl HomeKeeper {
                 tenant_networks: self.site.config.tenant_networks.clone(),
                 ports,
                 awaited,
+                clock: self.site.world.clock.clone(),
+                death: match former {
+                    FormerHolder::Dead(seen_at) => Some(Death { seen_at, taken_over_at: self.site.now() }),
+                    FormerHolder::Alive | FormerHolder::Unknown => None,
+                },
                 kept_for: self
                     .site
                     .config
@@ -359,21 +407,15 @@ impl HomeKeeper {
         self.listen(&home, sockets);
     }
 
-    /// How long the calls of a home wait for its hook: not at all if a living node has handed it over.
-    fn hook_wait(&self, home: HomeId) -> Duration {
-        let before = lock(&self.moves.holders).remove(&home);
-        let is_alive = |node| self.site.cluster.read(|state| state.node(node).is_some_and(|it| it.alive));
-        if before.is_some_and(is_alive) { Duration::ZERO } else { HOOK_WAIT }
-    }
-
     /// Notes which other nodes hold the floating homes.
     pub(crate) fn note_holders(&self) {
         let own = self.site.cluster.node();
-        self.site.cluster.read(|state| {
-            let floating = state.homes().filter(|(_, home)| home.floating().is_some());
-            lock(&self.moves.holders)
-                .extend(floating.filter_map(|(id, home)| Some((id, home.holder.filter(|it| *it != own)?))));
-        });
+        self.site.cluster.read(|state| lock(&self.moves.holders).update(state, own));
+    }
+
+    /// Notes that another node has sent its status report.
+    pub(crate) fn note_report(&self, from: NodeId) {
+        lock(&self.moves.holders).note_report(from, self.site.now());
     }
 
     /// A home's port pool. New calls get no port that a call in a shard may hold.
@@ -402,14 +444,20 @@ impl HomeKeeper {
         join_all(home.ips().into_iter().map(add)).await.into_iter().collect()
     }
 
-    /// Releases a home without sending anything; its new holder sends for it now.
-    pub(crate) async fn leave(&self, id: HomeId) {
+    /// Releases a home without sending a message; its new holder sends for it now.
+    async fn leave(&self, id: HomeId, parting: Parting) {
         let Some(home) = self.homes.remove(id) else { return };
+        let streams = &self.transport.streams;
+        // A PBX reconnects as soon as its connection ends. If that were refused, it might not try again for a minute.
+        streams.ignore_attempts(|local| home.listens_at(local));
         home.stop_receiving();
         let left = self.calls.leave(home.clone());
         self.transport.leave(&home);
+        if parting == Parting::Planned {
+            self.transport.connections_closed(&home).await;
+        }
         if home.lingers() {
-            self.remove_addresses_later(home);
+            self.remove_addresses_later(home.clone());
         } else if let Some(floating) = &self.site.world.addresses {
             let removed = join_all(home.ips().into_iter().map(|at| floating.remove(at)));
             if home.has_hook {
@@ -419,6 +467,7 @@ impl HomeKeeper {
                 removed.await;
             }
         }
+        streams.close_listeners(|local| home.listens_at(local));
         left.await;
     }
 
@@ -533,6 +582,11 @@ impl HomeKeeper {
             };
             home.listens(self.site.spawn("udp", task));
         }
+        if !sockets.listeners.is_empty() {
+            let connections =
+                HomeConnections::new(self.site.clone(), self.transport.streams.clone(), home.clone());
+            home.listens(self.site.spawn("connections", connections.run()));
+        }
         for (listener, secure) in sockets.listeners {
             home.listens(self.transport.streams.serve(listener, secure));
         }
@@ -565,7 +619,7 @@ impl HomeKeeper {
             return;
         }
         for home in self.homes.all() {
-            self.leave(home.id).await;
+            self.leave(home.id, Parting::Planned).await;
         }
         if !self.site.cluster.cluster().leave().await {
             tracing::info!("nobody heard that this node stops; the others find out by its silence");

@@ -1,3 +1,5 @@
 //! Acquires and releases homes as the cluster assigns them, and rebuilds their calls.
 
+mod connections;
+mod former_holders;
 pub(crate) mod home_keeper;

@@ -5,10 +5,12 @@
 
 mod actor;
 mod operation;
+mod origin;
 mod owners;
 mod placement;
 mod probe;
 mod registration;
+mod registration_session;
 pub(crate) mod services;
 pub(crate) mod supervisor;
 

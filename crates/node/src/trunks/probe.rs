@@ -8,7 +8,7 @@ use std::future::Future;
 use cluster::{Command, Outcome, Turn, Turned, Watched};
 use futures::FutureExt as _;
 use machine::{Instant, Machine};
-use trunk::prober::{Input, Output, Prober};
+use trunk::prober::{Input, Output, Prober, is_alive};
 
 use super::operation::{Operation, Operations};
 use super::services::Services;
@@ -46,7 +46,10 @@ impl Probe {
     pub(super) fn start(ops: &mut Operations, watched: Watched) -> Probe {
         let site = ops.services().site();
         let is_down = site.cluster.read(|state| state.down(&watched.target).is_some());
-        let prober = Prober::start(site.now(), watched.probe.clone(), is_down, site.chance.generator());
+        let mut prober = Prober::start(site.now(), watched.probe.clone(), is_down, site.chance.generator());
+        if watched.returned_at.is_some() {
+            prober.hurry(site.now());
+        }
         let mut this = Probe { watched, prober, timeouts: 0, operation: None, idle_until: None };
         this.pump(ops);
         this
@@ -77,11 +80,14 @@ impl Probe {
             return;
         }
         let site = ops.services().site();
-        if matches!(event, Event::Completed(Input::Silent))
-            || matches!(event, Event::Overdue) && site.cluster.may_send()
-        {
+        let is_silent = matches!(event, Event::Completed(Input::Silent))
+            || matches!(event, Event::Overdue) && site.cluster.may_send();
+        if is_silent {
             add(&site.metrics.probe_failures);
             self.timeouts += 1;
+        }
+        if is_silent || matches!(event, Event::Completed(Input::Answered(status)) if !is_alive(status)) {
+            ops.services().report_failed_probe(&self.watched);
         }
         match event {
             // Without the lease the request may never have left this node.
@@ -150,7 +156,7 @@ async fn send(services: &Services, party: &trunk::Party, watched: &Watched, time
         .in_epoch(watched.home, watched.epoch)
         .filter(|home| cluster.may_send() && !home.awaits_address());
     let Some(home) = home else { return Input::Unsaid };
-    match services.options(&home, Some(party), &watched.target, timeouts).await {
+    match services.probe(&home, party, watched, timeouts).await {
         Ok(Some(status)) => Input::Answered(status),
         Ok(None) if cluster.may_send() => Input::Silent,
         // A request that was held back for lack of a lease, or because of its address, is no failure of the target.

@@ -1,21 +1,25 @@
 //! The I/O that registrations and probes perform: DNS, client transactions and commits.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use call::client_request::{self, ClientRequest};
-use call::{CallId, Flow};
-use cluster::{Command, Outcome, RegistrationStep, RegistrationUpdate};
+use call::{CallId, Flow, HostFailure};
+use cluster::{Command, Outcome, RegistrationStep, RegistrationUpdate, Watched};
+use futures::future::{Either, select};
 use machine::Instant;
 use sip::OwnedMessage;
 use trunk::{Barred, Hop, Party, SipTarget};
 
+use super::origin::Address;
 use super::placement::AccountHome;
 use crate::lock;
 use crate::observe::metrics::add;
 use crate::sip::client_request::ClientRequests;
+use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::locator::{self, Locator};
 use crate::site::Site;
 use crate::site::home::{Home, Homes};
@@ -28,6 +32,7 @@ pub(crate) struct Services {
     requests: Arc<ClientRequests>,
     /// Decrypts carriers' passwords.
     seal: Arc<auth::Seal>,
+    failed_hosts: Arc<FailedHosts>,
     pacer: Mutex<Pacer>,
 }
 
@@ -73,8 +78,9 @@ impl Services {
         locator: Arc<Locator>,
         requests: Arc<ClientRequests>,
         seal: Arc<auth::Seal>,
+        failed_hosts: Arc<FailedHosts>,
     ) -> Services {
-        Services { site, homes, locator, requests, seal, pacer: Mutex::default() }
+        Services { site, homes, locator, requests, seal, failed_hosts, pacer: Mutex::default() }
     }
 
     pub(super) fn site(&self) -> &Arc<Site> {
@@ -89,6 +95,25 @@ impl Services {
         &self.seal
     }
 
+    pub(super) fn failed_hosts(&self) -> &FailedHosts {
+        &self.failed_hosts
+    }
+
+    /// The home with one of the addresses from which an account may register, while this node holds the account's.
+    pub(super) fn home_of(&self, account: &AccountHome, address: Address) -> Option<Arc<Home>> {
+        let home = self.homes.in_epoch(account.home, account.epoch)?;
+        match address {
+            Address::Home => Some(home),
+            Address::Own => self.own_home_beside(&home),
+        }
+    }
+
+    /// This node's own home, if `home` is a floating one.
+    fn own_home_beside(&self, home: &Home) -> Option<Arc<Home>> {
+        let mut others = self.homes.all().into_iter().filter(|other| other.id != home.id);
+        others.find(|other| other.name.as_str() == self.site.config.name)
+    }
+
     /// Reserves the start time of one more registration.
     pub(super) fn next_start(&self) -> Instant {
         lock(&self.pacer).reserve(self.site.now())
@@ -99,14 +124,13 @@ impl Services {
         self.requests.connections(flow)
     }
 
-    /// Commits the claim that only this node registers the account. Returns the claimed Contact.
-    pub(super) async fn claim(&self, account: &AccountHome) -> Option<String> {
-        let home = self.homes.in_epoch(account.home, account.epoch)?;
-        let username = account.credentials()?.username.clone();
+    /// The Contact of an account at an address. `None` if that has no socket for the carrier's transport.
+    pub(super) async fn contact(&self, account: &AccountHome, address: Address) -> Option<String> {
+        let context = self.home_of(account, address)?.context();
         let first = account.gateway.outbound.proxy.as_ref().or(account.gateway.targets.first())?;
         let unresolved = || {
             let (transport, local) =
-                *home.context().addresses.iter().find(|(over, _)| *over == first.transport())?;
+                *context.addresses.iter().find(|(over, _)| *over == first.transport())?;
             Some(Flow {
                 transport,
                 local,
@@ -114,8 +138,14 @@ impl Services {
                 connection: 0,
             })
         };
-        let flow = self.resolve(account, first, 0).await.or_else(unresolved)?;
-        let contact = client_request::contact(&home.context(), &username, flow);
+        let flow = self.resolve(account, address, first).await.first().copied().or_else(unresolved)?;
+        Some(client_request::contact(&context, &account.credentials()?.username, flow))
+    }
+
+    /// Commits the claim that only this node registers the account. Returns the claimed Contact.
+    pub(super) async fn claim(&self, account: &AccountHome, address: Address) -> Option<String> {
+        let contact = self.contact(account, address).await?;
+        let username = account.credentials()?.username.clone();
         let step = RegistrationStep::Claim { username, contact: contact.clone() };
         (self.commit(account, step).await == Some(Outcome::Done)).then_some(contact)
     }
@@ -127,27 +157,56 @@ impl Services {
         self.site.cluster.commit(Command::RegistrationUpdate(Box::new(enrol))).await
     }
 
-    /// The flow from the account's home to a registrar. Each failure so far selects the next host.
-    pub(super) async fn resolve(&self, account: &AccountHome, to: &SipTarget, failed: usize) -> Option<Flow> {
-        let home = self.homes.in_epoch(account.home, account.epoch)?;
-        let flow =
-            self.locator.way_to(&home, account.gateway.outbound.proxy.as_ref().unwrap_or(to), failed).await?;
-        Some(towards(&home.context(), &Party::Gateway { name: account.gateway.name.clone() }, flow))
+    /// The flows from an address to the hosts of a registrar.
+    pub(super) async fn resolve(&self, account: &AccountHome, from: Address, to: &SipTarget) -> Vec<Flow> {
+        let Some(home) = self.home_of(account, from) else { return Vec::new() };
+        let flows = self.locator.flows_to(&home, account.gateway.outbound.proxy.as_ref().unwrap_or(to)).await;
+        let (context, gateway) = (home.context(), Party::Gateway { name: account.gateway.name.clone() });
+        flows.into_iter().map(|flow| towards(&context, &gateway, flow)).collect()
     }
 
-    /// Runs a client transaction. Returns its final response, or `None` on a timeout or transport error.
-    pub(super) async fn send(&self, id: CallId, flow: Flow, request: Bytes) -> Option<OwnedMessage> {
-        self.requests.ask(id, flow, request).await
+    /// Sends a REGISTER. Returns its final response, or `None` on a transport error, a timeout or after `patience`.
+    pub(super) async fn register(
+        &self,
+        id: CallId,
+        flow: Flow,
+        request: Bytes,
+        patience: Option<Duration>,
+    ) -> Option<OwnedMessage> {
+        let mut response = pin!(self.requests.ask(id, flow, request));
+        let Some(patience) = patience else { return response.await };
+        let can_send = || {
+            self.site.cluster.may_send()
+                && self.homes.at(flow.local).is_some_and(|home| !home.awaits_address())
+        };
+        loop {
+            let could_send = can_send();
+            match select(response.as_mut(), self.site.sleep(patience)).await {
+                Either::Left((response, _)) => return response,
+                Either::Right(_) if could_send && can_send() => return None,
+                // The request may not have left this node.
+                Either::Right(_) => {}
+            }
+        }
     }
 
     /// Resolves a target and sends it OPTIONS now, whichever node probes it.
     pub(super) async fn examine(&self, target: &SipTarget, party: Option<&Party>) -> Examined {
-        let Some(home) = self.homes.all().into_iter().next() else { return Examined::default() };
+        let usable = self.homes.all().into_iter().filter(|home| !home.awaits_address());
+        let Some(home) = usable.min_by_key(|home| home.name.as_str() == self.site.config.name) else {
+            return Examined::default();
+        };
+        let own = self.own_home_beside(&home);
         let context = home.context();
-        let flows = self.locator.flows_to(&home, context.resources.proxy_to(target).unwrap_or(target)).await;
+        let next_hop = context.resources.proxy_to(target).unwrap_or(target);
+        let mut flows = self.locator.flows_to(&home, next_hop).await;
+        if let Some(own) = own.as_ref().filter(|_| flows.is_empty()) {
+            flows = self.locator.flows_to(own, next_hop).await;
+        }
+        let from_own = own.as_deref().map(|own| self.options(own, party, target, 0));
         let status = tokio::select! {
             biased;
-            status = self.options(&home, party, target, 0) => status,
+            status = self.first_response(self.options(&home, party, target, 0), from_own, OWN_AFTER) => status,
             () = self.site.sleep(EXAMINE_TIMEOUT) => Ok(None),
         };
         Examined {
@@ -157,14 +216,63 @@ impl Services {
         }
     }
 
-    /// Sends OPTIONS to a target and returns the status of the response. Each timeout so far selects the next host.
-    pub(super) async fn options(
+    /// Probes a target from its home. If that is a floating one and gets no response, the node's own address is tried
+    /// too, since the target may admit only that.
+    pub(super) async fn probe(
+        &self,
+        home: &Home,
+        party: &Party,
+        watched: &Watched,
+        timeouts: usize,
+    ) -> Probed {
+        let own = if watched.is_account { None } else { self.own_home_beside(home) };
+        let from_home = self.options(home, Some(party), &watched.target, timeouts);
+        let from_own = own.as_deref().map(|own| self.options(own, Some(party), &watched.target, timeouts));
+        self.first_response(from_home, from_own, OWN_AFTER.min(watched.probe.interval / 2)).await
+    }
+
+    /// Runs `first`, and beside it `second` once `first` has failed or `delay` has passed.
+    async fn first_response<F: Future<Output = Probed>>(
+        &self,
+        first: F,
+        second: Option<F>,
+        delay: Duration,
+    ) -> Probed {
+        let Some(second) = second else { return first.await };
+        let (mut first, second) = (pin!(first), pin!(second));
+        match select(first.as_mut(), self.site.sleep(delay)).await {
+            Either::Left((Ok(None), _)) => return second.await,
+            Either::Left((result, _)) => return result,
+            Either::Right(_) => {}
+        }
+        match select(first, second).await.factor_first() {
+            (Ok(None), other) => other.await,
+            (result, _) => result,
+        }
+    }
+
+    /// Tells the registrations at a target that their registrar has failed a probe.
+    pub(super) fn report_failed_probe(&self, watched: &Watched) {
+        let registrar = self.site.cluster.read(|state| {
+            // A carrier that is down may just ignore OPTIONS.
+            if state.down(&watched.target).is_some() {
+                return None;
+            }
+            Some(state.way_to(watched.home, |target| target.peer() == watched.target)?.1.address)
+        });
+        if let Some(registrar) = registrar {
+            self.failed_hosts.report(registrar, HostFailure::Silent);
+        }
+    }
+
+    /// Sends OPTIONS to a target. Each timeout so far selects the next host, unless one has our binding.
+    async fn options(
         &self,
         home: &Home,
         party: Option<&Party>,
         target: &SipTarget,
         timeouts: usize,
-    ) -> Result<Option<u16>, Barred> {
+    ) -> Probed {
         let context = home.context();
         let proxy = context.resources.proxy_to(target);
         let mut flows = self.locator.flows_to(home, proxy.unwrap_or(target)).await;
@@ -172,27 +280,31 @@ impl Services {
             screen(&context, party, target, &mut flows)?;
         }
         let registered = self.site.cluster.read(|state| {
-            let (_, way) = state.way_to(home.id, |it| it.peer() == *target)?;
+            let (registration, way) = state.way_to(home.id, |it| it.peer() == *target)?;
             let hop = Hop { transport: way.transport, address: way.address };
-            Some((locator::way(&context, hop)?, way.route.clone()))
+            Some((locator::way(&context, hop)?, way.route.clone(), registration.status == Some(200)))
         });
+        let mut route = Vec::new();
         // Calls go to the host at which we are registered, so the probe goes there too (RFC 3608 §6.1).
-        let route = registered.map_or_else(Vec::new, |(registered, route)| {
-            flows.retain(|flow| *flow != registered);
-            flows.insert(0, registered);
-            route
-        });
+        if let Some((registrar, service_route, is_bound)) = registered {
+            flows.retain(|flow| !is_bound && *flow != registrar);
+            flows.insert(0, registrar);
+            route = service_route;
+        }
         let route = proxy.map(|proxy| proxy.route_before(&route)).unwrap_or(route);
         let Some(flow) = flows.get(timeouts % flows.len().max(1)).copied() else { return Ok(None) };
         let flow = party.map_or(flow, |party| towards(&context, party, flow));
         let id = self.site.chance.name();
         // Each OPTIONS has its own Call-ID (RFC 3261 §11.1).
         let request =
-            ClientRequest { context: &context, id, flow, target, series: id, cseq: 1 }.options(&route);
+            ClientRequest { context: &context, id, flow, target, series: id, cseq: 1 }.options(party, &route);
         add(&self.site.metrics.probes);
-        Ok(self.send(id, flow, request).await.and_then(|it| it.view().status()))
+        Ok(self.requests.ask(id, flow, request).await.and_then(|response| response.view().status()))
     }
 }
+
+/// The status of the response to an OPTIONS, if there is one; or why none was sent.
+type Probed = Result<Option<u16>, Barred>;
 
 /// Spaces out the starts of a node's registrations.
 #[derive(Default)]
@@ -210,6 +322,8 @@ impl Pacer {
 
 /// The minimum time between the starts of two registrations: after a node fails, a carrier receives fifty a second.
 const START_INTERVAL: Duration = Duration::from_millis(20);
+/// The time without a response after which a probe from a floating address is also sent from the node's own.
+const OWN_AFTER: Duration = Duration::from_secs(2);
 /// The timeout of an on-demand check.
 const EXAMINE_TIMEOUT: Duration = Duration::from_secs(4);
 

@@ -6,6 +6,7 @@ pub mod disk;
 mod network;
 mod resolve;
 mod runtime;
+mod tcp_reset;
 mod web;
 
 use std::io;

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use env::{Batch, BoxFuture, Datagrams, Listener, Network, Outgoing, Stream};
-use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
+use env::{Batch, BoxFuture, Datagrams, Listener, LostConnection, Network, Outgoing, Stream};
+use socket2::{Domain, Protocol, SockFilter, SockRef, Socket, TcpKeepalive, Type};
 use syscall::RecvBatch;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -68,6 +68,8 @@ const KEEPALIVE: Duration = Duration::from_secs(30);
 const KEEPALIVE_AGAIN: Duration = Duration::from_secs(10);
 /// Unacknowledged data ends a connection after this long: half-open peers don't hold queues.
 const USER_TIMEOUT: Duration = Duration::from_secs(20);
+/// The classic BPF program `ret #0`, which drops every packet of a socket.
+const DROP_ALL: SockFilter = SockFilter::new(0x06, 0, 0, 0);
 
 impl Network for SystemNetwork {
     fn source_towards(&self, peer: SocketAddr) -> Option<IpAddr> {
@@ -106,6 +108,10 @@ impl Network for SystemNetwork {
             let stream = tokio::net::TcpSocket::from_std_stream(socket.into()).connect(to).await?;
             Ok(Box::new(TcpConnection::new(stream)?) as Box<dyn Stream>)
         })
+    }
+
+    fn reset(&self, connections: &[LostConnection]) -> io::Result<()> {
+        super::tcp_reset::provoke(connections)
     }
 }
 
@@ -190,6 +196,12 @@ impl Listener for Tcp {
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Box<dyn Stream>>> {
         let (stream, _) = ready!(self.listener.poll_accept(cx))?;
         Poll::Ready(TcpConnection::new(stream).map(|stream| Box::new(stream) as Box<dyn Stream>))
+    }
+
+    fn ignore_attempts(&mut self) {
+        if let Err(error) = SockRef::from(&self.listener).attach_filter(&[DROP_ALL]) {
+            tracing::warn!(local = %self.local, %error, "cannot filter connection attempts");
+        }
     }
 }
 

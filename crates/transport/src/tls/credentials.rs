@@ -152,15 +152,18 @@ pub(super) struct Credentials {
 struct Own {
     pair: Arc<SingleCertAndKey>,
     validity: Option<Validity>,
+    /// The first of its chain.
+    leaf: Option<CertificateDer<'static>>,
 }
 
 impl Own {
     fn read(certificate: &[u8], key: &[u8], provider: &CryptoProvider) -> Result<Own, TlsError> {
         let chain = certificates(certificate).ok_or(TlsError::Certificate)?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsError::Key)?;
-        let validity = chain.first().and_then(|own| Validity::of(own));
+        let leaf = chain.first().cloned();
+        let validity = leaf.as_ref().and_then(|leaf| Validity::of(leaf));
         let pair = CertifiedKey::from_der(chain, key, provider).map_err(mismatch)?;
-        Ok(Own { pair: Arc::new(pair.into()), validity })
+        Ok(Own { pair: Arc::new(pair.into()), validity, leaf })
     }
 }
 
@@ -214,6 +217,10 @@ impl Credentials {
 
     pub(super) const fn validity(&self) -> Option<Validity> {
         self.own.validity
+    }
+
+    pub(super) fn covers(&self, host: &str) -> bool {
+        self.own.leaf.as_ref().is_some_and(|leaf| Names::host(host).are_proved_by(leaf))
     }
 
     pub(super) fn client_validities(&self) -> Vec<(String, Validity)> {

@@ -93,6 +93,11 @@ impl Tls {
         Some(self.current()).filter(|it| !it.is_interim)?.validity()
     }
 
+    /// Whether our certificate is valid for a host name or an address.
+    pub fn covers(&self, host: &str) -> bool {
+        self.current().covers(host)
+    }
+
     /// Whether our certificate is self-signed, until a CA has issued one.
     pub fn is_interim(&self) -> bool {
         self.current().is_interim

@@ -33,6 +33,20 @@ impl Names {
         names
     }
 
+    /// Adds the names of the peer's party. They come first if the message has only addresses, which SNI can't carry
+    /// (RFC 6066 §3).
+    pub(crate) fn with_party(mut self, party: &[String]) -> Names {
+        let has_host_name = self.iter().any(|name| matches!(name, ServerName::DnsName(_)));
+        let own = self.0.len();
+        for name in party {
+            self.push(name.as_bytes());
+        }
+        if !has_host_name {
+            self.0.rotate_left(own);
+        }
+        self
+    }
+
     /// Of a host.
     pub(crate) fn host(host: &str) -> Names {
         let mut names = Names::default();
@@ -104,6 +118,13 @@ mod tests {
         assert_eq!(names(&six), ["2001:db8::1", "carrier.example"]);
         assert_eq!(Names::of(b"nonsense"), Names::default());
         assert!(Names::default().first().is_none());
+    }
+
+    #[test]
+    fn the_name_of_a_party_is_asked_for_in_place_of_an_address() {
+        let party = ["sip.carrier.example".to_owned()];
+        assert_eq!(Names::host("192.0.2.9").with_party(&party).0, ["sip.carrier.example", "192.0.2.9"]);
+        assert_eq!(Names::host("edge.example").with_party(&party).0, ["edge.example", "sip.carrier.example"]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::support::{Heard, World, at, message};
 use bytes::Bytes;
-use transport::{Peer, StreamLimits};
+use transport::{ClosedBy, Peer, StreamLimits};
 
 #[tokio::test(start_paused = true)]
 async fn messages_arrive_whole_in_order_and_are_answered_on_their_connection() {
@@ -237,4 +237,37 @@ async fn protected_connections_are_closed_last_and_do_not_enlarge_the_reserve() 
         assert_eq!(world.streams.is_open(5), is_kept);
         assert_eq!(peers[5].read().await, b"");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_sink_learns_which_end_has_closed_a_connection() {
+    let mut world = World::start(StreamLimits::default());
+    let mut first = world.connect(at("192.0.2.1:1")).await;
+    let mut second = world.connect(at("192.0.2.1:2")).await;
+    first.write(&message("first")).await;
+    let Heard::Message(from_first, _) = world.heard().await else { panic!("a message") };
+    second.write(&message("second")).await;
+    let Heard::Message(from_second, _) = world.heard().await else { panic!("a message") };
+
+    first.end().await;
+    assert_eq!(world.take_closed(), [(from_first, ClosedBy::Peer(Vec::new()))]);
+    world.streams.close();
+    assert_eq!(second.read().await, b"");
+    assert!(world.take_closed().contains(&(from_second, ClosedBy::Us)));
+    assert!(!world.streams.has_connections(|_| true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_known_connections_have_their_real_ports_and_leave_out_strangers() {
+    let mut world = World::start(StreamLimits::default());
+    let before = world.streams.known_version();
+    let _stranger = world.connect(at("198.51.100.1:1")).await;
+    assert_eq!((world.streams.known(), world.streams.known_version()), (Vec::new(), before));
+
+    let peer = Peer { local: world.local(), remote: at("192.0.2.9:5060"), connection: 0, secure: false };
+    world.streams.send(peer, Bytes::from_static(b"one"));
+    world.accept_dial(true).await.expect("dialled").read_exactly(3).await;
+    let ends: Vec<_> = world.streams.known().iter().map(|known| (known.local, known.remote)).collect();
+    assert_eq!(ends, [(at("192.0.2.100:40000"), peer.remote)]);
+    assert_ne!(world.streams.known_version(), before);
 }

@@ -13,7 +13,7 @@ use machine::{Instant, WallTime};
 use sip::ParseError;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf};
 use tokio::sync::{mpsc, oneshot};
-use transport::{Counters, Peer, Sink, Standing, StreamLimits, Streams, Tls};
+use transport::{ClosedBy, Counters, Peer, Sink, Standing, StreamLimits, Streams, Tls};
 
 /// An address.
 pub fn at(text: &str) -> SocketAddr {
@@ -40,6 +40,7 @@ pub enum Heard {
 /// Streams over a network in memory.
 pub struct World {
     pub streams: Streams,
+    sink: Arc<Notes>,
     counters: Arc<Counters>,
     incoming: mpsc::UnboundedSender<Pipe>,
     dials: mpsc::UnboundedReceiver<Dial>,
@@ -59,7 +60,7 @@ impl World {
         let (dialled, dials) = mpsc::unbounded_channel();
         let (tell, heard) = mpsc::unbounded_channel();
         let counters = Arc::new(Counters::default());
-        let sink = Arc::new(Notes { tell, answer: Mutex::default() });
+        let sink = Arc::new(Notes { tell, answer: Mutex::default(), closed: Mutex::default() });
         let clock = clock();
         let streams = Streams::new(
             Arc::new(Pipes(dialled)),
@@ -74,7 +75,7 @@ impl World {
         streams.serve(Box::new(Door(accepted)), tls.is_some());
         let sweeper = streams.clone();
         tokio::spawn(async move { sweeper.sweep().await });
-        World { streams, counters, incoming, dials, heard }
+        World { streams, sink, counters, incoming, dials, heard }
     }
 
     pub fn local(&self) -> SocketAddr {
@@ -108,6 +109,10 @@ impl World {
 
     pub async fn heard(&mut self) -> Heard {
         self.heard.recv().await.expect("the sink lives")
+    }
+
+    pub fn take_closed(&self) -> Vec<(Peer, ClosedBy)> {
+        std::mem::take(&mut self.sink.closed.lock().expect("whole"))
     }
 
     pub fn heard_already(&mut self) -> Option<Heard> {
@@ -147,6 +152,7 @@ impl Far {
 struct Notes {
     tell: mpsc::UnboundedSender<Heard>,
     answer: Mutex<Option<Streams>>,
+    closed: Mutex<Vec<(Peer, ClosedBy)>>,
 }
 
 /// The one source that is asked for a certificate.
@@ -171,6 +177,10 @@ impl Sink for Notes {
     fn unreachable(&self, peer: Peer, message: Bytes) {
         // A test that has seen enough no longer listens.
         let _ = self.tell.send(Heard::Unreachable(peer, message.to_vec()));
+    }
+
+    fn closed(&self, peer: Peer, by: ClosedBy) {
+        self.closed.lock().expect("whole").push((peer, by));
     }
 }
 

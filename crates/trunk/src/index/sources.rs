@@ -13,7 +13,7 @@ use crate::name::Name;
 use crate::party::Transport;
 use crate::resource::{Gateway, Trunk};
 use crate::settings::{AuthMethod, DigestAlgorithm, Settings};
-use crate::target::{Host, SipTarget};
+use crate::target::{Host, SipTarget, TargetSpec};
 
 /// Addresses of host names, as DNS last gave them.
 pub type Hosts = BTreeMap<String, Vec<IpAddr>>;
@@ -131,6 +131,23 @@ impl Candidate {
             Host::Ip(_) => None,
         })
     }
+
+    /// The names by which it is admitted or called, and those in `tls.peer_names`.
+    fn certificate_names(&self) -> Vec<String> {
+        let mut names: Vec<String> = self.host_names().collect();
+        names.extend(self.settings().tls.peer_names.iter().cloned());
+        if let Candidate::Trunk(trunk) = self {
+            for target in &trunk.delivery.targets {
+                match target.plain() {
+                    TargetSpec::Sip(SipTarget { host: Host::Name(name), .. }) | TargetSpec::Srv(name) => {
+                        names.push(name.clone());
+                    }
+                    _ => {}
+                }
+            }
+        }
+        names
+    }
 }
 
 /// Why a candidate is one.
@@ -208,6 +225,20 @@ impl Sources {
             let alike = alike.take_while(move |((place, ..), _)| *place == Some(network));
             listed.chain(alike.map(|(_, trunk)| trunk)).map(move |trunk| (&**trunk, network.prefix_len()))
         })
+    }
+
+    /// The host names of the gateways at an address; without one, of the trunks with the longest network there.
+    pub(crate) fn names_at(&self, ip: IpAddr) -> Vec<String> {
+        let has_gateway = self.gateways_at(ip).next().is_some();
+        let longest = self.at(ip).map(|(_, length)| length).max();
+        let mut names = BTreeSet::new();
+        for (candidate, length) in self.at(ip) {
+            let counts = if has_gateway { candidate.gateway().is_some() } else { Some(length) == longest };
+            if counts {
+                names.extend(candidate.certificate_names());
+            }
+        }
+        names.into_iter().collect()
     }
 
     /// The length of the longest network with this address that a trunk of a tenant has; 0 without one.

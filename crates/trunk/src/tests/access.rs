@@ -1,7 +1,7 @@
-//! The seven rules of caller identification, each with a case where it decides and one where it does not.
+//! The eight rules of caller identification, each with a case where it decides and one where it does not.
 
 use crate::access::{Identified, RequestOrigin};
-use crate::fixture::{Set, gateway, name, tenant, trunk};
+use crate::fixture::{Set, gateway, name, number, tenant, trunk};
 use crate::party::{Party, Transport};
 use crate::reject::Reject;
 use crate::resource::{Account, Trunk};
@@ -263,6 +263,23 @@ fn a_gateway_is_known_by_its_target_before_any_network() {
     assert_eq!(who(&resources, &Call { source: "127.0.0.11:5080", ..CALL }), "gateway g");
     // From another port the gateway's target does not match, and the trunk's network decides.
     assert_eq!(who(&resources, &Call { source: "127.0.0.11:5081", ..CALL }), "trunk a 0");
+}
+
+#[test]
+fn a_connection_from_the_address_of_a_gateway_is_its_own_from_any_port() {
+    let carrier = || gateway("g", "sip:10.0.0.5:5060;transport=tcp", &[]);
+    let connection = Call { source: "10.0.0.5:40001", transport: Transport::Tcp, ..CALL };
+    assert_eq!(who(&Set::new().gateway(carrier()).build(), &connection), "gateway g");
+
+    // A trunk that names the address keeps it.
+    let named = Set::new().gateway(carrier()).trunk(with_auth(trunk("a", "10.0.0.5"), ADDRESS)).build();
+    assert_eq!(who(&named, &connection), "trunk a 0");
+
+    // A PBX that may call from anywhere is challenged, unless the call is for a number of ours.
+    let roaming = with_account(with_auth(Trunk::new(name("a")), DIGEST), "office");
+    let both = Set::new().gateway(carrier()).trunk(roaming).number(number("+31201234567", "a")).build();
+    assert_eq!(who(&both, &connection), "gateway g");
+    assert_eq!(who(&both, &Call { user: "+493012345678", ..connection }), "challenge a");
 }
 
 #[test]

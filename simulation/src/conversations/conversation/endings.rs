@@ -227,9 +227,12 @@ impl Conversation {
         if let Some(harm) = cx.effects.harm_to(self.call_number()) {
             return Some(harm);
         }
+        let was_refused = |device| cx.effects.was_refused(cx.hosts.address(device).ip(), self.began, cx.now);
         let exception = if self.uses_fixed_home(cx) {
             Exception::FixedHomeLost
-        } else if self.legs.iter().any(|leg| cx.hosts.transport(leg.phone.device) != Transport::Udp) {
+        } else if cx.effects.is_interrupted(self.call_number()) {
+            Exception::TransactionInterrupted
+        } else if self.legs.iter().any(|leg| was_refused(leg.phone.device)) {
             Exception::ConnectionRefused
         } else {
             return None;

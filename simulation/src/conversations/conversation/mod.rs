@@ -208,7 +208,9 @@ impl Conversation {
 
     /// A party whose BYE may have been lost asks whether its dialog still exists.
     fn probe_legs(&mut self, cx: &mut Context<'_>) {
-        if cx.now < self.probe_at || cx.effects.harm_to(self.call_number()).is_none() {
+        // After the loss of a connection, that is up to the cluster.
+        let harm = cx.effects.harm_to(self.call_number());
+        if cx.now < self.probe_at || matches!(harm, None | Some(Exception::ConnectionLost)) {
             return;
         }
         self.probe_at = cx.now + PROBE_INTERVAL;
@@ -254,6 +256,7 @@ impl Conversation {
             return;
         }
         let exception = match overdue.clause {
+            ENDS if cx.effects.must_find_hang_up(self.call_number()) && !self.uses_fixed_home(cx) => None,
             ENDS => self.lost_message(cx),
             REQUESTS if self.has_interrupted_request() => self.lost_message(cx),
             _ => None,

@@ -126,7 +126,6 @@ impl Devices {
             agent.automatic = vec!["OPTIONS"];
             agent.user = hosts.name();
             agent.account = Some((hosts.name(), PASSWORD.to_owned()));
-            agent.resend_after_disconnect();
             agent.profile = Profile {
                 codecs: codecs(features),
                 lacks_events: features.has_any(&[Feature::Info, Feature::Inband]),

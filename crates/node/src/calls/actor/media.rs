@@ -253,12 +253,13 @@ pub(crate) fn set(site: &Site, session: Session, index: u8, entry: RelayEntry) {
     }
 }
 
-/// Which peers of a session have sent packets, RTCP included.
+/// When each peer of a session has last sent a packet, RTCP included.
 pub(crate) fn counted(site: &Site, session: Option<Session>) -> Input {
-    let streams = (0..16u8).map_while(|index| site.world.relay.figures(session?.stream(index)));
-    let has_sent = |it: &SideFigures| it.packets + it.rtcp > 0;
-    let (ingress, egress) = streams
-        .fold((false, false), |all, it| (all.0 || has_sent(&it.ingress), all.1 || has_sent(&it.egress)));
+    let (mut ingress, mut egress) = (None, None);
+    for figures in (0..16u8).map_while(|index| site.world.relay.figures(session?.stream(index))) {
+        ingress = ingress.max(figures.ingress.last_at);
+        egress = egress.max(figures.egress.last_at);
+    }
     Input::Counted { ingress, egress }
 }
 

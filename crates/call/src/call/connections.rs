@@ -1,0 +1,282 @@
+//! Finds out whether a peer is still in the call after its connection was lost, by itself or with a node.
+//!
+//! Many PBXs give up an unanswered INVITE with its connection, and send no CANCEL or response. So a ringing caller gets
+//! OPTIONS in its early dialog, and a ringing callee gets its INVITE again. `dialogs::liveness` checks answered peers.
+
+use std::time::Duration;
+
+use machine::Instant;
+use record::{Flow, Side};
+use sip::Message;
+
+use crate::base::sides::Sides;
+use crate::call::Call;
+use crate::dialogs::leg::Role;
+use crate::dialogs::moves::{KnownPeer, RECONNECT};
+use crate::setup::invitation::Prack;
+
+/// The checks of a call that has lost a connection.
+#[derive(Debug, Default)]
+pub(super) struct ConnectionChecks {
+    /// The number of connections that the call has lost.
+    losses: u8,
+    /// The peers that are checked before the answer.
+    ringing: Sides<Option<RingingCheck>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RingingCheck {
+    next: Next,
+    /// When a peer that can't be reached counts as gone. Absent until the first request.
+    deadline: Option<Instant>,
+    /// The attempt during which the check began.
+    attempt: u16,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Next {
+    /// A request is sent at this time.
+    Send(Instant),
+    /// The caller has no early dialog yet in which it could be asked.
+    AwaitDialog,
+    /// The OPTIONS of the exchange with this number is pending.
+    AwaitResponse(u32),
+}
+
+impl ConnectionChecks {
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let due = |side| match self.ringing.of(side).as_ref()?.next {
+            Next::Send(at) => Some(at),
+            Next::AwaitDialog | Next::AwaitResponse(_) => None,
+        };
+        Side::BOTH.into_iter().filter_map(due).min()
+    }
+}
+
+impl Call {
+    /// The peer or the network has closed a connection that this call has used.
+    pub(super) fn disconnected(&mut self, lost: Flow) {
+        let sides =
+            Sides { ingress: self.has_lost(Side::Ingress, lost), egress: self.has_lost(Side::Egress, lost) };
+        if sides == Sides::default() || !self.cx.is_active() {
+            return;
+        }
+        self.dialogs.follow_bindings(&mut self.cx, &mut self.media, sides);
+        let checks = self.connection_checks.get_or_insert_default();
+        checks.losses = checks.losses.saturating_add(1);
+        // A peer that closes each connection after its response must not be probed without a pause.
+        let delay = if checks.losses > PROMPT_CHECKS_MAX { LATER_CHECKS } else { Duration::ZERO };
+        for side in Side::BOTH.into_iter().filter(|side| *sides.of(*side)) {
+            if self.dialogs.legs().with_role(Role::of(side)).is_none() {
+                self.check_ringing(side, delay);
+            } else if side == Side::Ingress && self.dialogs.awaits_ack() {
+                // The caller must first get a retransmission of the 200.
+                let times = self.cx.times();
+                self.dialogs.check_peer(&self.cx, side, delay.max(times.t2 + times.t1));
+            } else {
+                self.dialogs.check_peer(&self.cx, side, delay);
+            }
+        }
+    }
+
+    /// Whether the peer of a side was on a lost connection, or may have been.
+    fn has_lost(&mut self, side: Side, lost: Flow) -> bool {
+        let Some(known) = self.flow_mut(side).copied() else { return false };
+        known.has_same_ends(lost) && !self.cx.context().bindings.is_open(known.connection)
+    }
+
+    /// Checks the peers on streams of a ringing call that is restored.
+    pub(super) fn check_restored_ringing(&mut self, is_callee_ringing: bool) {
+        if self.invitation.as_ref().is_some_and(|invitation| invitation.flow().is_reliable()) {
+            self.check_ringing(Side::Ingress, Duration::ZERO);
+        }
+        if is_callee_ringing && self.flow_mut(Side::Egress).is_some_and(|flow| flow.is_reliable()) {
+            // The dialer has just sent the INVITE again.
+            self.check_ringing(Side::Egress, INVITE_AGAIN);
+        }
+    }
+
+    fn check_ringing(&mut self, side: Side, delay: Duration) {
+        let check = RingingCheck {
+            next: Next::Send(self.cx.now() + delay),
+            deadline: None,
+            attempt: self.cx.attempts(),
+        };
+        *self.connection_checks.get_or_insert_default().ringing.of_mut(side) = Some(check);
+    }
+
+    fn take_ringing_check(&mut self, side: Side) -> Option<RingingCheck> {
+        self.connection_checks.as_mut()?.ringing.of_mut(side).take()
+    }
+
+    /// Sends the requests that are due.
+    pub(super) fn tend_ringing_checks(&mut self) {
+        for side in Side::BOTH {
+            let Some(check) = self.take_ringing_check(side) else { continue };
+            let next = match side {
+                Side::Ingress => self.tend_caller(check),
+                Side::Egress => self.tend_callee(check),
+            };
+            *self.connection_checks.get_or_insert_default().ringing.of_mut(side) = next;
+        }
+    }
+
+    fn tend_caller(&mut self, check: RingingCheck) -> Option<RingingCheck> {
+        if self.dialogs.legs().with_role(Role::Caller).is_some() && self.cx.is_active() {
+            // A callee or a flow has answered first. If the caller is gone, the call has no duration.
+            self.dialogs.check_peer(&self.cx, Side::Ingress, AFTER_ANSWER);
+            return None;
+        }
+        if self.cx.has_ended() || self.invitation.as_ref()?.is_cancelled() {
+            return None;
+        }
+        match check.next {
+            Next::Send(at) if self.cx.now() < at => return Some(check),
+            Next::AwaitResponse(_) => return Some(check),
+            Next::Send(_) | Next::AwaitDialog => {}
+        }
+        let Some(fork) = self.dialogs.early().len().checked_sub(1) else {
+            return Some(RingingCheck { next: Next::AwaitDialog, ..check });
+        };
+        self.follow_ringing_binding(Side::Ingress);
+        let Call { cx, media, dialogs, invitation, .. } = self;
+        let (invitation, dialog) = (invitation.as_mut()?, dialogs.early().get(Side::Ingress, fork)?);
+        // The last 18x may be lost too, and the caller would respond with 481 in a dialog that it does not know.
+        if invitation.prack() != Prack::Required {
+            let status = if media.early_session(fork).is_some_and(|session| session.recorded().is_some()) {
+                183
+            } else {
+                180
+            };
+            let response =
+                cx.early_response(&invitation.message().view(), invitation.flow(), status, dialog.state());
+            cx.send(invitation.way_back(cx), response);
+        }
+        let exchange = dialogs.probe_caller(cx, fork, invitation.flow())?;
+        let deadline = check.deadline.or(Some(cx.now() + UNREACHABLE_MAX));
+        Some(RingingCheck { next: Next::AwaitResponse(exchange), deadline, ..check })
+    }
+
+    fn tend_callee(&mut self, check: RingingCheck) -> Option<RingingCheck> {
+        let (now, dialer) = (self.cx.now(), self.dialer.as_ref()?);
+        // The transport sends an INVITE again that has no response at all.
+        let rings =
+            dialer.open_attempt().is_some() && dialer.has_response() && check.attempt == self.cx.attempts();
+        let is_cancelled = self.invitation.as_ref().is_some_and(|invitation| invitation.is_cancelled());
+        if !rings || is_cancelled || !self.cx.is_trying() {
+            return None;
+        }
+        if matches!(check.next, Next::Send(at) if now < at) {
+            return Some(check);
+        }
+        self.follow_ringing_binding(Side::Egress);
+        let invite = self.dialer.as_ref()?.invite()?;
+        self.cx.send(invite.flow(), invite.message().bytes().clone());
+        // A callee that has not noticed the loss yet sends its response into the old connection.
+        let deadline = check.deadline.unwrap_or(now + UNREACHABLE_MAX);
+        (now < deadline).then_some(RingingCheck {
+            next: Next::Send(now + INVITE_AGAIN),
+            deadline: Some(deadline),
+            ..check
+        })
+    }
+
+    /// Moves the flow of a ringing peer to the connection of its registration. Returns whether it has one.
+    fn follow_ringing_binding(&mut self, side: Side) -> bool {
+        let Some(flow) = self.flow_mut(side).copied() else { return false };
+        let invite = match side {
+            Side::Ingress => self.invitation.as_ref().map(|invitation| invitation.message().view()),
+            Side::Egress => self.dialer.as_ref().and_then(|dialer| Some(dialer.invite()?.message().view())),
+        };
+        let Some(contact) = invite.as_ref().and_then(|invite| contact_of(side, invite)) else { return false };
+        let Some((_, remote)) = KnownPeer { side, flow, binding: None, contact }.binding(&self.cx, true)
+        else {
+            return false;
+        };
+        if !self.cx.context().bindings.is_open(flow.connection) {
+            *self.flow_mut(side).expect("the side has a flow") =
+                Flow { remote, connection: Flow::CAME, ..flow };
+        }
+        true
+    }
+
+    /// The callee has responded to its INVITE.
+    pub(super) fn callee_responded(&mut self) {
+        self.take_ringing_check(Side::Egress);
+    }
+
+    /// Takes the response to the request of an exchange. Returns whether that is the probe of a ringing caller.
+    pub(super) fn caller_responded(&mut self, index: usize, status: u16) -> bool {
+        let check = self.connection_checks.as_ref().and_then(|checks| checks.ringing.ingress);
+        let Some(RingingCheck { next: Next::AwaitResponse(number), .. }) = check else { return false };
+        if self.dialogs.exchanges().find(number) != Some(index) {
+            return false;
+        }
+        if status >= 200 {
+            self.take_ringing_check(Side::Ingress);
+        }
+        if status == 481 {
+            self.caller_is_gone();
+        }
+        true
+    }
+
+    /// A message could not be sent along a flow. Returns whether a ringing callee there gets time to connect again.
+    pub(super) fn ringing_peer_unreachable(&mut self, flow: Flow) -> bool {
+        let now = self.cx.now();
+        let mut callee_waits = false;
+        for side in Side::BOTH {
+            if !self.flow_mut(side).is_some_and(|known| known.has_same_ends(flow)) {
+                continue;
+            }
+            let Some(check) = self.take_ringing_check(side) else { continue };
+            let has_time = check.deadline.is_none_or(|deadline| now < deadline);
+            let next = match (side, check.next) {
+                (Side::Ingress, Next::AwaitResponse(_)) if has_time => Next::Send(now + RECONNECT),
+                // The emergency service may still want to know of the call.
+                (Side::Ingress, Next::AwaitResponse(_)) if self.cx.is_emergency() => continue,
+                (Side::Ingress, Next::AwaitResponse(_)) => {
+                    self.caller_is_gone();
+                    continue;
+                }
+                (Side::Ingress, next) => next,
+                (Side::Egress, _) if has_time && self.follow_ringing_binding(side) => {
+                    callee_waits = true;
+                    Next::Send(now + RECONNECT)
+                }
+                (Side::Egress, _) => continue,
+            };
+            *self.connection_checks.get_or_insert_default().ringing.of_mut(side) =
+                Some(RingingCheck { next, ..check });
+        }
+        callee_waits
+    }
+
+    fn caller_is_gone(&mut self) {
+        if self.cx.is_trying()
+            && self.invitation.as_ref().is_some_and(|invitation| !invitation.is_cancelled())
+        {
+            self.cx.note("caller-gone");
+            self.withdraw();
+        }
+    }
+}
+
+/// The Contact of a side's peer, given the INVITE from or to it.
+fn contact_of<'a>(side: Side, invite: &Message<'a>) -> Option<&'a str> {
+    let uri = match side {
+        Side::Ingress => invite.contact().ok()??.uri,
+        Side::Egress => invite.uri()?,
+    };
+    std::str::from_utf8(uri).ok()
+}
+
+/// The number of lost connections after each of which a call checks its peers at once, and the delay after further ones.
+const PROMPT_CHECKS_MAX: u8 = 4;
+const LATER_CHECKS: Duration = Duration::from_secs(30);
+/// How long a ringing peer has to become reachable.
+const UNREACHABLE_MAX: Duration = Duration::from_secs(8);
+/// The interval at which a callee gets its INVITE again.
+const INVITE_AGAIN: Duration = Duration::from_secs(2);
+/// The time that a caller gets to receive its 200, before it is probed.
+const AFTER_ANSWER: Duration = Duration::from_secs(1);

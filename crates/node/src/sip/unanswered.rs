@@ -1,0 +1,233 @@
+//! The requests that were written to a connection and have no response yet.
+//!
+//! No timer retransmits a request over a stream (RFC 3261 §17.1.1.2, §17.1.2.2), so one that is lost with its connection is
+//! sent once more on another. It keeps its branch: a peer that did receive it takes the copy for a retransmission.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use call::{CallId, Flow};
+use machine::Instant;
+use sip::{Message, Method};
+
+/// The unanswered requests of all connections.
+#[derive(Debug, Default)]
+pub(crate) struct Unanswered {
+    requests: BTreeMap<Key, Request>,
+    /// The requests of each connection, in the order in which they were written.
+    by_connection: BTreeMap<(u64, u64), Key>,
+    written: u64,
+}
+
+/// Identifies a client transaction (RFC 3261 §17.1.3).
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    sender: CallId,
+    branch: Vec<u8>,
+    is_cancel: bool,
+}
+
+#[derive(Debug)]
+struct Request {
+    flow: Flow,
+    bytes: Bytes,
+    call_id: Vec<u8>,
+    /// Its position among all requests.
+    number: u64,
+    /// The time after which a copy is of no use.
+    expires: Instant,
+    /// Whether it has been sent again.
+    is_copy: bool,
+}
+
+/// A request whose connection is lost.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Lost {
+    /// It is to be sent again.
+    Once(Bytes),
+    /// Its copy is lost too, so the peer counts as unreachable.
+    Twice(Bytes),
+}
+
+impl Unanswered {
+    /// Notes a request of the call or client transaction `sender`. `timeout` is that of its transaction.
+    pub(crate) fn insert(
+        &mut self,
+        now: Instant,
+        timeout: Duration,
+        sender: CallId,
+        flow: Flow,
+        request: &Message<'_>,
+    ) {
+        let is_initial_invite = match request.method() {
+            None | Some(Method::Ack) => return,
+            Some(Method::Invite) => request.to_tag().is_ok_and(|tag| tag.is_none()),
+            Some(_) => false,
+        };
+        let Some(key) = Key::of(sender, request) else { return };
+        let is_copy = self.take(&key).is_some_and(|earlier| earlier.is_copy);
+        self.written += 1;
+        self.by_connection.insert((flow.connection, self.written), key.clone());
+        let request = Request {
+            flow,
+            bytes: Bytes::copy_from_slice(request.bytes()),
+            call_id: request.call_id().unwrap_or_default().to_vec(),
+            number: self.written,
+            expires: now + if is_initial_invite { INVITE_RESEND_MAX } else { timeout },
+            is_copy,
+        };
+        self.requests.insert(key, request);
+    }
+
+    /// Forgets a request that has a response, or that is reported as unsent. `message` is that response or the request.
+    pub(crate) fn remove(&mut self, sender: CallId, message: &Message<'_>) {
+        if let Some(key) = Key::of(sender, message) {
+            self.take(&key);
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.requests.is_empty()
+    }
+
+    /// The requests of a connection that has ended, in order.
+    pub(crate) fn connection_lost(&mut self, now: Instant, connection: u64) -> Vec<Lost> {
+        let on_connection = (connection, 0)..=(connection, u64::MAX);
+        let mut lost = Vec::new();
+        for (_, key) in self.by_connection.extract_if(on_connection, |_, _| true) {
+            let request = self.requests.get_mut(&key).expect("the index has only known requests");
+            if now >= request.expires {
+                continue;
+            }
+            let bytes = request.bytes.clone();
+            lost.push(if request.is_copy { Lost::Twice(bytes) } else { Lost::Once(bytes) });
+            request.is_copy = true;
+        }
+        lost
+    }
+
+    /// The peer of a dialog has sent a request along `flow`. Returns the dialog's requests on older connections that
+    /// `may_move`, in order. The peer has probably lost those.
+    pub(crate) fn superseded(
+        &mut self,
+        call: CallId,
+        call_id: &[u8],
+        flow: Flow,
+        may_move: impl Fn(Flow) -> bool,
+    ) -> Vec<Bytes> {
+        let first = Key { sender: call, branch: Vec::new(), is_cancel: false };
+        let mut moved = BTreeMap::new();
+        for (_, request) in self.requests.range_mut(first..).take_while(|(key, _)| key.sender == call) {
+            let is_older = request.flow.connection < flow.connection && request.call_id == call_id;
+            if is_older && may_move(request.flow) {
+                self.by_connection.remove(&(request.flow.connection, request.number));
+                request.flow = flow;
+                moved.insert(request.number, request.bytes.clone());
+            }
+        }
+        moved.into_values().collect()
+    }
+
+    /// Forgets the requests whose time has passed.
+    pub(crate) fn expire(&mut self, now: Instant) {
+        for (_, request) in self.requests.extract_if(.., |_, request| now >= request.expires) {
+            self.by_connection.remove(&(request.flow.connection, request.number));
+        }
+        debug_assert!(self.by_connection.len() <= self.requests.len(), "the index has only known requests");
+    }
+
+    fn take(&mut self, key: &Key) -> Option<Request> {
+        let request = self.requests.remove(key)?;
+        self.by_connection.remove(&(request.flow.connection, request.number));
+        Some(request)
+    }
+}
+
+impl Key {
+    fn of(sender: CallId, message: &Message<'_>) -> Option<Key> {
+        let branch = message.top_via().ok()?.branch?.to_vec();
+        let (_, method) = message.cseq().ok()?;
+        Some(Key { sender, branch, is_cancel: method == Method::Cancel })
+    }
+}
+
+/// After this time a call may have turned to its next target, and a copy of its INVITE would make the first one ring.
+const INVITE_RESEND_MAX: Duration = Duration::from_secs(3);
+
+#[cfg(test)]
+mod tests {
+    use sip::Framing;
+    use trunk::Transport;
+
+    use super::*;
+
+    const CALL: CallId = CallId(7);
+
+    fn at(seconds: u64) -> Instant {
+        Instant::ZERO + Duration::from_secs(seconds)
+    }
+
+    fn flow(connection: u64) -> Flow {
+        let address = "192.0.2.1:5060".parse().unwrap();
+        Flow { transport: Transport::Tcp, local: address, remote: address, connection }
+    }
+
+    fn request(method: &str, branch: &str, to_tag: &str) -> Bytes {
+        format!(
+            "{method} sip:a@b SIP/2.0\r\nVia: SIP/2.0/TCP h;branch={branch}\r\nFrom: <sip:a@b>;tag=1\r\n\
+             To: <sip:c@d>{to_tag}\r\nCall-ID: x\r\nCSeq: 1 {method}\r\nContent-Length: 0\r\n\r\n"
+        )
+        .into()
+    }
+
+    fn write(table: &mut Unanswered, connection: u64, request: &Bytes) {
+        let message = Message::parse(request, Framing::Stream).unwrap();
+        table.insert(at(0), Duration::from_secs(32), CALL, flow(connection), &message);
+    }
+
+    #[test]
+    fn a_request_is_sent_again_once_and_in_order() {
+        let (info, bye) = (request("INFO", "z", ";tag=2"), request("BYE", "a", ";tag=2"));
+        let mut table = Unanswered::default();
+        write(&mut table, 1, &info);
+        write(&mut table, 1, &request("ACK", "b", ";tag=2"));
+        write(&mut table, 1, &bye);
+        assert_eq!(table.connection_lost(at(1), 1), [Lost::Once(info), Lost::Once(bye.clone())]);
+        assert_eq!(table.connection_lost(at(1), 1), []);
+        write(&mut table, 2, &bye);
+        assert_eq!(table.connection_lost(at(2), 2), [Lost::Twice(bye)]);
+        table.expire(at(32));
+        assert!(table.is_empty());
+    }
+
+    #[test]
+    fn a_response_to_an_invite_leaves_its_cancel_unanswered() {
+        let (invite, cancel) = (request("INVITE", "a", ""), request("CANCEL", "a", ""));
+        let mut table = Unanswered::default();
+        write(&mut table, 1, &invite);
+        write(&mut table, 1, &cancel);
+        table.remove(CALL, &Message::parse(&invite, Framing::Stream).unwrap());
+        assert_eq!(table.connection_lost(at(1), 1), [Lost::Once(cancel)]);
+    }
+
+    #[test]
+    fn an_old_invite_is_not_sent_again_but_an_old_reinvite_is() {
+        let reinvite = request("INVITE", "b", ";tag=2");
+        let mut table = Unanswered::default();
+        write(&mut table, 1, &request("INVITE", "a", ""));
+        write(&mut table, 1, &reinvite);
+        assert_eq!(table.connection_lost(at(20), 1), [Lost::Once(reinvite)]);
+    }
+
+    #[test]
+    fn a_request_follows_its_dialog_to_a_newer_connection_only() {
+        let bye = request("BYE", "a", ";tag=2");
+        let mut table = Unanswered::default();
+        write(&mut table, 2, &bye);
+        assert!(table.superseded(CALL, b"x", flow(1), |_| true).is_empty());
+        assert!(table.superseded(CALL, b"other leg", flow(3), |_| true).is_empty());
+        assert_eq!(table.superseded(CALL, b"x", flow(3), |_| true), [bye]);
+        assert_eq!(table.connection_lost(at(1), 2), []);
+    }
+}

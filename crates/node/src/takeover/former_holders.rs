@@ -1,0 +1,51 @@
+//! The node from which each floating home would be taken over.
+
+use std::collections::BTreeMap;
+
+use call::{HomeId, NodeId};
+use cluster::State;
+use machine::Instant;
+
+/// The last other node that held each floating home.
+#[derive(Debug, Default)]
+pub(super) struct FormerHolders {
+    holders: BTreeMap<HomeId, NodeId>,
+    /// When the last status report of each node arrived.
+    seen: BTreeMap<NodeId, Instant>,
+}
+
+/// The node that held a home before this one.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum FormerHolder {
+    /// It has handed the home over.
+    Alive,
+    /// It counts as dead, and was last known to run at this time.
+    Dead(Instant),
+    Unknown,
+}
+
+impl FormerHolders {
+    /// Notes the floating homes that other nodes than `own` hold.
+    pub(super) fn update(&mut self, state: &State, own: NodeId) {
+        for (id, home) in state.homes() {
+            if let (Some(_), Some(holder)) = (home.floating(), home.holder)
+                && holder != own
+            {
+                self.holders.insert(id, holder);
+            }
+        }
+    }
+
+    pub(super) fn note_report(&mut self, from: NodeId, now: Instant) {
+        self.seen.insert(from, now);
+    }
+
+    /// The former holder of a home that this node acquires.
+    pub(super) fn take(&mut self, state: &State, home: HomeId) -> FormerHolder {
+        let Some(node) = self.holders.remove(&home) else { return FormerHolder::Unknown };
+        if state.node(node).is_some_and(|node| node.alive) {
+            return FormerHolder::Alive;
+        }
+        self.seen.get(&node).map_or(FormerHolder::Unknown, |at| FormerHolder::Dead(*at))
+    }
+}

@@ -1,0 +1,127 @@
+//! Chooses the address from which an account registers.
+//!
+//! That is the floating address of its home. But a carrier may admit only the nodes' own addresses. So until the carrier
+//! has accepted a REGISTER from the floating address, one that fails there is sent from the own address, with that as its
+//! Contact. Each refresh tries the floating address again, and the Contact moves back when that succeeds.
+
+use std::time::Duration;
+
+/// An address of this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Address {
+    /// That of the account's home.
+    Home,
+    /// The node's own, where the account's home is a floating one.
+    Own,
+}
+
+/// The source address and the Contact of one registration.
+#[derive(Debug)]
+pub(super) struct Origin {
+    /// Whether the own address may take the place of the home's.
+    has_fallback: bool,
+    /// The address in the claimed Contact.
+    contact: Address,
+    /// The source of the current attempt.
+    source: Address,
+    /// The source of the next attempt.
+    next_source: Address,
+    /// Whether a REGISTER from the own address has succeeded.
+    has_fallen_back: bool,
+}
+
+impl Origin {
+    pub(super) const fn new(contact: Address, has_fallback: bool) -> Origin {
+        Origin { has_fallback, contact, source: contact, next_source: Address::Home, has_fallen_back: false }
+    }
+
+    pub(super) const fn source(&self) -> Address {
+        self.source
+    }
+
+    /// Whether the current attempt can still be repeated from the own address.
+    pub(super) fn can_fall_back(&self) -> bool {
+        self.has_fallback && self.source == Address::Home
+    }
+
+    pub(super) fn begin_attempt(&mut self) {
+        self.source = std::mem::replace(&mut self.next_source, Address::Home);
+    }
+
+    /// The current attempt goes on from the own address.
+    pub(super) fn fall_back(&mut self) {
+        assert!(self.can_fall_back(), "an attempt falls back once");
+        self.source = Address::Own;
+    }
+
+    /// The attempt has failed. The backoff comes first, since a carrier may lock an account after wrong passwords.
+    pub(super) fn failed(&mut self) {
+        if self.can_fall_back() {
+            self.next_source = Address::Own;
+        }
+    }
+
+    /// The attempt has succeeded. Returns the time within which another should follow, if one should.
+    pub(super) fn succeeded(&mut self) -> Option<Duration> {
+        match self.source {
+            Address::Home => {
+                self.has_fallback = false;
+                (self.contact == Address::Own).then_some(MOVE_CONTACT)
+            }
+            // The carrier may only have come back between the two requests.
+            Address::Own => (!std::mem::replace(&mut self.has_fallen_back, true)).then_some(RETRY_HOME),
+        }
+    }
+
+    /// The Contact to claim before the next REGISTER, if it is not the claimed one.
+    pub(super) fn contact_to_claim(&self) -> Option<Address> {
+        let wanted = match self.source {
+            Address::Home if self.has_fallback => self.contact,
+            source => source,
+        };
+        (wanted != self.contact).then_some(wanted)
+    }
+
+    pub(super) const fn claimed(&mut self, contact: Address) {
+        self.contact = contact;
+    }
+}
+
+/// The time after the first registration from the own address at which the floating one is tried again.
+const RETRY_HOME: Duration = Duration::from_secs(10);
+/// The time after a success from the floating address at which the Contact follows.
+const MOVE_CONTACT: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_contact_follows_the_address_that_the_carrier_admits() {
+        let mut origin = Origin::new(Address::Home, true);
+        origin.begin_attempt();
+        assert_eq!((origin.source(), origin.contact_to_claim()), (Address::Home, None));
+        origin.fall_back();
+        assert_eq!(origin.contact_to_claim(), Some(Address::Own));
+        origin.claimed(Address::Own);
+        assert_eq!(origin.succeeded(), Some(RETRY_HOME));
+
+        // A refresh tries the floating address without giving up the Contact.
+        origin.begin_attempt();
+        assert_eq!((origin.source(), origin.contact_to_claim()), (Address::Home, None));
+        assert_eq!(origin.succeeded(), Some(MOVE_CONTACT));
+        origin.begin_attempt();
+        assert_eq!(origin.contact_to_claim(), Some(Address::Home));
+        assert!(!origin.can_fall_back());
+    }
+
+    #[test]
+    fn refused_attempts_alternate_between_the_addresses() {
+        let mut origin = Origin::new(Address::Home, true);
+        for expected in [Address::Home, Address::Own, Address::Home] {
+            origin.begin_attempt();
+            assert_eq!(origin.source(), expected);
+            origin.failed();
+        }
+    }
+}
