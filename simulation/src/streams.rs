@@ -325,7 +325,8 @@ impl MemoryStream {
         let number = message.as_ref().and_then(|message| message.number);
         if let Some(number) = number {
             self.wire.effects.lose(number);
-            if self.life.node() == 0 && message.is_some_and(|message| message.start == Start::Request("BYE")) {
+            if self.life.node() == 0 && message.is_some_and(|message| message.start == Start::Request("BYE"))
+            {
                 self.wire.effects.lose_bye(number);
             }
         }

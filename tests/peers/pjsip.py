@@ -1,28 +1,53 @@
 """A telephone over PJSIP, Asterisk's stack: orders on standard input, what happens on standard output.
 
-pjsip.py ADDRESS PORT HERTZ NUMBER [USER PASSWORD REGISTRAR]"""
+pjsip.py [--tcp | --tls CA CERTIFICATE] ADDRESS PORT HERTZ NUMBER [USER PASSWORD REGISTRAR]
 
+Calls are numbered from 0, in the order in which they begin."""
+
+import argparse
+import itertools
 import os
 import select
-import sys
 
 import pjsua2 as pj
 
-address, port, hertz, number, *account = sys.argv[1:]
+parser = argparse.ArgumentParser()
+parser.add_argument("--tcp", action="store_true")
+parser.add_argument("--tls", nargs=2)
+parser.add_argument("values", nargs="+")
+options = parser.parse_args()
+address, port, hertz, number, *account = options.values
+is_stream = options.tcp or options.tls
 calls: list["Call"] = []
+serials = itertools.count()
 
 
 def say(*words: object) -> None:
     print(*words, flush=True)
 
 
+class Endpoint(pj.Endpoint):
+    def onTransportState(self, change: pj.OnTransportStateParam) -> None:
+        if change.state == pj.PJSIP_TP_STATE_CONNECTED:
+            say("connection opened")
+        elif change.state == pj.PJSIP_TP_STATE_DISCONNECTED:
+            say("connection closed", change.lastError)
+
+
 class Call(pj.Call):
     recorder: pj.AudioMediaRecorder | None = None
+
+    def __init__(self, owner: pj.Account, index: int = pj.PJSUA_INVALID_ID) -> None:
+        super().__init__(owner, index)
+        self.serial = next(serials)
 
     def onCallState(self, _: pj.OnCallStateParam) -> None:
         info = self.getInfo()
         say(info.stateText.lower(), info.lastStatusCode)
+        if info.state == pj.PJSIP_INV_STATE_CONFIRMED:
+            say("call", self.serial, "up", info.callIdString)
         if info.state == pj.PJSIP_INV_STATE_DISCONNECTED:
+            say("call", self.serial, "over", info.lastStatusCode)
             self.recorder = None
             calls.remove(self)
 
@@ -65,6 +90,11 @@ def parameters(status: int = 0, flag: int = 0) -> pj.CallOpParam:
     return made
 
 
+def use_listening_port(owner: pj.AccountConfig) -> None:
+    """Asterisk's Contact has the port at which it listens, not that of its connection."""
+    owner.natConfig.contactUseSrcPort = owner.natConfig.contactRewriteUse = owner.natConfig.sipOutboundUse = 0
+
+
 def obey(order: str, what: str = "") -> None:
     if order == "call":
         calls.append(Call(me))
@@ -85,11 +115,13 @@ def obey(order: str, what: str = "") -> None:
         calls[-1].xfer(what, parameters())
     elif order == "join":
         calls[-2].xferReplaces(calls[-1], parameters())
+    elif order == "hangup" and what:
+        next(call for call in calls if call.serial == int(what)).hangup(parameters())
     elif order == "hangup":
         calls[-1].hangup(parameters())
 
 
-endpoint = pj.Endpoint()
+endpoint = Endpoint()
 endpoint.libCreate()
 config = pj.EpConfig()
 config.uaConfig.threadCnt, config.uaConfig.mainThreadOnly = 0, True
@@ -99,7 +131,13 @@ config.logConfig.filename, config.logConfig.consoleLevel, config.logConfig.level
 endpoint.libInit(config)
 transport = pj.TransportConfig()
 transport.boundAddress, transport.port = address, int(port)
-endpoint.transportCreate(pj.PJSIP_TRANSPORT_UDP, transport)
+if options.tls:
+    authority, certificate = options.tls
+    transport.tlsConfig.CaListFile, transport.tlsConfig.verifyServer = authority, True
+    transport.tlsConfig.certFile = transport.tlsConfig.privKeyFile = certificate
+    endpoint.transportCreate(pj.PJSIP_TRANSPORT_TLS, transport)
+else:
+    endpoint.transportCreate(pj.PJSIP_TRANSPORT_TCP if options.tcp else pj.PJSIP_TRANSPORT_UDP, transport)
 endpoint.libStart()
 endpoint.audDevManager().setNullDev()
 
@@ -117,12 +155,20 @@ settings.mediaConfig.transportConfig.port = int(port) + 1000
 settings.mediaConfig.lockCodecEnabled = False
 settings.callConfig.timerUse, settings.callConfig.timerSessExpiresSec = pj.PJSUA_SIP_TIMER_ALWAYS, 1800
 settings.callConfig.prackUse = pj.PJSUA_100REL_OPTIONAL
+if is_stream:
+    use_listening_port(settings)
 if account:
     user, password, registrar = account
     settings.sipConfig.proxies.append(f"sip:{registrar};lr")
     settings.sipConfig.authCreds.append(pj.AuthCredInfo("digest", "*", user, 0, password))
     registration = pj.AccountConfig()
-    registration.idUri, registration.regConfig.registrarUri = f"sip:{user}@{registrar}", f"sip:{registrar}"
+    registration.idUri = f"sip:{user}@{registrar.partition(';')[0]}"
+    registration.regConfig.registrarUri = f"sip:{registrar}"
+    if is_stream:
+        use_listening_port(registration)
+        # Asterisk's `retry_interval`.
+        registration.regConfig.retryIntervalSec = 60
+        registration.mediaConfig.transportConfig.boundAddress = address
     registration.sipConfig.authCreds = settings.sipConfig.authCreds
     registers = Account()
     registers.create(registration)
@@ -130,10 +176,12 @@ me = Account()
 me.create(settings, True)
 say("ready")
 
+# Without a buffer, which could hide a second order from `select`.
+orders = os.fdopen(0, "rb", buffering=0)
 while True:
     endpoint.libHandleEvents(10)
     if select.select([0], [], [], 0)[0]:
-        line = sys.stdin.readline()
+        line = orders.readline().decode()
         if not line:
             break
         obey(*line.strip().split(" ", 1))

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::console::Console;
+use crate::netns::Net;
 use crate::{source, tone};
 
 /// The SIP stack of a telephone.
@@ -90,6 +91,15 @@ impl Telephone {
 fn pjsip() -> Command {
     let mut command = python();
     command.arg(source::root().join("tests/peers/pjsip.py"));
+    command
+}
+
+/// The command of `tests/peers/pjsip.py` on a host of a test network. It resolves names by the file `hosts`.
+pub fn pjsip_on(net: &Net, host: &str, hosts: &Path) -> Command {
+    // `ip netns exec` gives the command a mount namespace of its own.
+    let mut command = net.command(host, "sh");
+    command.args(["-ec", r#"mount --bind "$0" /etc/hosts; exec python3 "$@""#]).arg(hosts);
+    command.arg(source::root().join("tests/peers/pjsip.py")).env("PYTHONPATH", source::tools("python"));
     command
 }
 

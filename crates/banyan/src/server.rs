@@ -71,6 +71,9 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     config.cluster = cluster(file, key.as_ref())?;
     config.first_id = env::Clock::wall(&*clock).0.unsigned_abs();
     check_files(&mut config);
+    if let Some(cluster) = &file.cluster {
+        guard::await_predecessor(cluster.listen).await;
+    }
     let (listen, per_minute) = (file.http.listen, file.http.rate_per_minute);
     let options = api::Options { listen, token, per_minute, https, clock: clock.clone() };
     // Every port first: a process that can't have them all leaves no trace in the log.

@@ -129,7 +129,7 @@ pub fn uncovered_contacts(file: &NodeFile) -> Vec<String> {
     let warning = |(table, host)| {
         format!(
             "the certificate does not cover {host}, our Contact over TLS, so a peer that verifies it can't reconnect \
-             during a call; set tls_name in {table} to a name in the certificate"
+             during a call; tls_name in {table} must be a name in the certificate"
         )
     };
     uncovered.map(warning).collect()

@@ -173,6 +173,7 @@ impl Base {
             sessions: MediaSessions::default(),
             directory: Mutex::default(),
             failed_hosts: Arc::new(FailedHosts::new(site.clone())),
+            reconnections: Arc::default(),
             resting: ExpiringAddresses::new(site.world.clock.clone()),
         };
         let calls = Arc::new(Dispatcher::new(&site, common, &transport));

@@ -1,6 +1,6 @@
 //! The system calls that no safe crate offers in the shape we need: datagrams in batches
-//! (`recvmmsg`, `sendmmsg`, `io_uring`), receive buffers, the limit on open files, memory that outlives its process, sockets
-//! for whole frames, netlink requests, and the processor time of another thread.
+//! (`recvmmsg`, `sendmmsg`, `io_uring`), receive buffers, the limit on open files, memory and descriptors that outlive
+//! their process, sockets for whole frames, netlink requests, and the processor time of another thread.
 //!
 //! This is one of the two places in the workspace where `unsafe` is allowed; every block explains why it is sound.
 //! Nothing here knows SIP or RTP.
@@ -22,6 +22,7 @@
 #![allow(unsafe_code)]
 
 mod address;
+mod descriptor_holder;
 mod limits;
 mod memory;
 pub mod netlink;
@@ -32,6 +33,7 @@ mod send;
 mod socket;
 mod thread_clock;
 
+pub use descriptor_holder::{DescriptorHolder, LastExchange};
 pub use limits::{OpenFiles, open_files, raise_open_files};
 pub use memory::SharedMemory;
 pub use packet::{FrameFilter, packet_socket};

@@ -56,6 +56,8 @@ struct State {
     queue: VecDeque<Bytes>,
     queued_bytes: usize,
     closed: bool,
+    /// Whether it was closed because the peer does not read, or does not finish a message.
+    has_failed: bool,
     /// A message from a known source arrived, or we opened the connection.
     known: bool,
     /// The time of the last byte sent or received; initially, of opening.
@@ -96,6 +98,7 @@ impl Connection {
             queue: VecDeque::new(),
             queued_bytes: 0,
             closed: false,
+            has_failed: false,
             known: is_dialled,
             active: now,
             heard: is_dialled,
@@ -167,6 +170,7 @@ impl Connection {
         }
         if !state.closed {
             Counters::count(&shared.counters.congested);
+            state.has_failed = true;
         }
         state.closed = true;
         drop(state);
@@ -195,9 +199,10 @@ impl Connection {
 
     /// Whether the peer has taken too long for whatever it is doing.
     pub(crate) fn is_overdue(&self, now: Instant, limits: &StreamLimits) -> bool {
-        let state = lock(&self.state);
+        let mut state = lock(&self.state);
         let over = |since: Instant, limit: Duration| now.since(since) > limit;
         if state.partial.is_some_and(|since| over(since, limits.message)) {
+            state.has_failed = true;
             return true;
         }
         let idle = match (state.known, state.heard) {
@@ -255,7 +260,10 @@ impl Connection {
                 shared.sink.closed(self.peer(), ClosedBy::Peer(unsent.into()))
             }
             Close::Local => {
-                shared.sink.closed(self.peer(), ClosedBy::Us);
+                let has_failed = lock(&self.state).has_failed;
+                shared
+                    .sink
+                    .closed(self.peer(), if has_failed { ClosedBy::Peer(Vec::new()) } else { ClosedBy::Us });
                 for message in unsent {
                     shared.sink.unreachable(self.peer(), message);
                 }

@@ -54,7 +54,7 @@ pub enum Standing {
 pub enum ClosedBy {
     /// This node. Unwritten messages are reported as unreachable.
     Us,
-    /// The peer or the network. These messages were not written.
+    /// The peer or the network, also by stalling. These messages were not written.
     Peer(Vec<Bytes>),
 }
 

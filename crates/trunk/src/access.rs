@@ -176,6 +176,11 @@ impl Resources {
         self.index.sources.names_at(address)
     }
 
+    /// Where a trunk or gateway at an address takes calls over a transport, if one of its targets has that address.
+    pub fn target_at(&self, address: IpAddr, transport: Transport) -> Option<SocketAddr> {
+        self.index.sources.target_at(address, transport)
+    }
+
     /// The parties that have a client certificate or a Contact name of their own.
     pub fn tls_identities(&self) -> &TlsIdentities {
         &self.index.tls_identities

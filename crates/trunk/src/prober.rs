@@ -177,6 +177,16 @@ mod tests {
     }
 
     #[test]
+    fn a_hurried_prober_skips_the_intervals_until_the_target_is_up() {
+        let mut prober = start(probe(3, 2), true);
+        prober.hurry(Instant::ZERO);
+        assert_eq!(round(&mut prober, OK), []);
+        assert_eq!(prober.poll_timeout(), Some(Instant::ZERO));
+        assert_eq!(round(&mut prober, OK), [Output::Up]);
+        assert_eq!(prober.poll_timeout(), Some(Instant::ZERO + INTERVAL));
+    }
+
+    #[test]
     fn what_is_not_in_a_row_turns_nothing() {
         let mut up = start(probe(2, 2), false);
         let mut down = start(probe(2, 2), true);

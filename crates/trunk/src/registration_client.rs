@@ -67,6 +67,8 @@ pub enum Input {
     Disconnected,
     /// Send the next REGISTER within this time, unless one is pending.
     Refresh(Duration),
+    /// Begin the pending attempt anew, without counting it as failed.
+    Restart,
     /// Remove the binding.
     Leave,
 }
@@ -217,7 +219,10 @@ impl Machine for RegistrationClient {
             ) => self.gone(),
             (Stage::Waiting, Input::Disconnected) => self.disconnected(now),
             (Stage::Waiting, Input::Refresh(within)) => self.due = self.due.map(|due| due.min(now + within)),
-            (_, Input::Disconnected | Input::Refresh(_)) => {}
+            (Stage::Asking { .. }, Input::Restart) => {
+                self.ask(Stage::Asking { answers: 0, raised: false }, self.expires_s, false);
+            }
+            (_, Input::Disconnected | Input::Refresh(_) | Input::Restart) => {}
             // Its owner waits for the answer first.
             (Stage::Asking { .. }, Input::Leave) => self.gone(),
             (Stage::Leaving { .. } | Stage::Gone, Input::Leave) => {}

@@ -149,7 +149,8 @@ impl Effects {
     /// Whether a peer's BYE was lost with its connection, and nothing keeps the cluster from finding that out.
     pub fn must_find_hang_up(&self, number: u32) -> bool {
         let done = self.lock();
-        let is_harmed = done.affected.get(&number).is_some_and(Delivery::is_harmed) || done.corrupted.contains(&number);
+        let is_harmed =
+            done.affected.get(&number).is_some_and(Delivery::is_harmed) || done.corrupted.contains(&number);
         done.lost_byes.contains(&number)
             && !is_harmed
             && !done.unheard.contains_key(&number)

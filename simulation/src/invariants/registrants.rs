@@ -33,12 +33,14 @@ struct Series {
     node: u64,
     /// The CSeq of the last REGISTER.
     cseq: u32,
-    /// The attempts from each address. A node that gets no response at a floating one tries its own.
-    sources: BTreeMap<IpAddr, Attempts>,
-}
-
-#[derive(Debug, Default)]
-struct Attempts {
+    /// The source of its first REGISTER.
+    first_source: IpAddr,
+    /// Whether the last attempt came from there.
+    is_at_first: bool,
+    /// Whether the last attempt has sent credentials that no 200 has confirmed since the series began.
+    may_have_wrong_password: bool,
+    /// Whether any attempt got a 200.
+    was_granted: bool,
     /// The first send time of each REGISTER that does not answer a challenge.
     asked: Vec<Instant>,
     /// The number of those since the last 200.
@@ -57,8 +59,17 @@ impl OneRegistrant {
     ) -> Option<String> {
         let account = self.accounts.entry(user.to_owned()).or_default();
         let Some(place) = account.series.iter().position(|it| it.call_id == message.call_id) else {
-            let sources = [(source, Attempts { asked: vec![at], in_vain: 1 })].into();
-            let series = Series { call_id: message.call_id.to_owned(), node, cseq: message.cseq.0, sources };
+            let series = Series {
+                call_id: message.call_id.to_owned(),
+                node,
+                cseq: message.cseq.0,
+                first_source: source,
+                is_at_first: true,
+                may_have_wrong_password: false,
+                was_granted: false,
+                asked: vec![at],
+                in_vain: 1,
+            };
             account.series.push(series);
             return account.storm(at);
         };
@@ -72,15 +83,22 @@ impl OneRegistrant {
         }
         series.cseq = message.cseq.0;
         if answers {
+            series.may_have_wrong_password = !series.was_granted;
             return None;
         }
-        let attempts = series.sources.entry(source).or_default();
-        let before = attempts.asked.last().copied().unwrap_or_default();
-        let (waited, least) = (at.since(before), least_wait(attempts.in_vain));
-        attempts.asked.push(at);
-        attempts.in_vain += 1;
-        if waited < least {
-            let in_vain = attempts.in_vain - 1;
+        // An attempt that fails at a floating address goes on from the node's own, but never with a doubtful password.
+        let is_fallback = series.is_at_first
+            && source != series.first_source
+            && series.in_vain > 0
+            && !series.may_have_wrong_password;
+        series.is_at_first = source == series.first_source;
+        series.may_have_wrong_password = false;
+        let before = series.asked.last().copied().unwrap_or_default();
+        let (waited, least) = (at.since(before), least_wait(series.in_vain));
+        series.asked.push(at);
+        series.in_vain += u32::from(!is_fallback);
+        if waited < least && !is_fallback {
+            let in_vain = series.in_vain - 1;
             return Some(format!("{user}: node {node} asks again after {waited:?}, {in_vain} times in vain"));
         }
         account.storm(at)
@@ -90,9 +108,8 @@ impl OneRegistrant {
     fn granted(&mut self, message: &SipText<'_>) {
         let all = self.accounts.values_mut().flat_map(|account| &mut account.series);
         for series in all.filter(|series| series.call_id == message.call_id) {
-            for attempts in series.sources.values_mut() {
-                attempts.in_vain = 0;
-            }
+            series.in_vain = 0;
+            series.was_granted = true;
         }
     }
 }
@@ -101,7 +118,7 @@ impl Account {
     /// Reports too many recent REGISTERs.
     fn storm(&self, at: Instant) -> Option<String> {
         let recent = |asked: &&Instant| at.since(**asked) < WINDOW;
-        let count = self.series.iter().flat_map(|series| series.sources.values()).flat_map(|attempts| &attempts.asked).filter(recent).count();
+        let count = self.series.iter().flat_map(|series| &series.asked).filter(recent).count();
         (count > STORM).then(|| format!("it was asked {count} times in {WINDOW:?}"))
     }
 }
@@ -191,8 +208,12 @@ impl Registered {
             }
         }
         let is_floating = |home| state.home(home).is_some_and(|home| home.floating().is_some());
-        if !floating_holders(state).is_empty() && !enrolments.iter().flatten().all(|enrolment| is_floating(enrolment.home)) {
-            return Some("an account is registered from a fixed home, although a floating one is held".to_owned());
+        if !floating_holders(state).is_empty()
+            && !enrolments.iter().flatten().all(|enrolment| is_floating(enrolment.home))
+        {
+            return Some(
+                "an account is registered from a fixed home, although a floating one is held".to_owned(),
+            );
         }
         match enrolments.as_slice() {
             [Some(first), Some(second)] if first.node == second.node && able(state) > 1 => {
@@ -206,7 +227,11 @@ impl Registered {
 /// The nodes that hold a floating home, if the cluster's version confines registrations to those.
 fn floating_holders(state: &State) -> BTreeSet<call::NodeId> {
     let floating = state.homes().filter(|(_, home)| home.floating().is_some());
-    if state.version().prefers_floating_homes() { floating.filter_map(|(_, home)| home.holder).collect() } else { BTreeSet::new() }
+    if state.version().prefers_floating_homes() {
+        floating.filter_map(|(_, home)| home.holder).collect()
+    } else {
+        BTreeSet::new()
+    }
 }
 
 /// The number of nodes that could register an account.
@@ -271,16 +296,39 @@ mod tests {
         assert_eq!(one.registers(at(5), (1, SOURCE), &message("a", 2), "u", true), None);
         assert_eq!(one.registers(at(900), (2, SOURCE), &message("b", 1), "u", false), None);
         assert_eq!(one.registers(at(900), (1, SOURCE), &message("c", 1), "another", false), None);
-        assert!(one.registers(at(950), (1, SOURCE), &message("a", 2), "u", true).is_some(), "a copy is a word, too");
+        assert!(
+            one.registers(at(950), (1, SOURCE), &message("a", 2), "u", true).is_some(),
+            "a copy is a word, too"
+        );
+    }
+
+    #[test]
+    fn i23_only_an_attempt_without_credentials_goes_on_from_another_address() {
+        for (answers, is_found) in [(false, false), (true, true)] {
+            let mut one = OneRegistrant::default();
+            one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false);
+            if answers {
+                one.registers(at(5), (1, SOURCE), &message("a", 2), "u", true);
+            }
+            let found = one.registers(at(10), (1, [192, 0, 2, 1].into()), &message("a", 3), "u", false);
+            assert_eq!(found.is_some(), is_found);
+        }
     }
 
     #[test]
     fn i23_a_node_that_asks_again_too_soon_is_found() {
         let mut one = OneRegistrant::default();
         assert_eq!(one.registers(at(0), (1, SOURCE), &message("a", 1), "u", false), None);
-        assert_eq!(one.registers(at(500), (1, SOURCE), &message("a", 1), "u", false), None, "Timer E is no question");
+        assert_eq!(
+            one.registers(at(500), (1, SOURCE), &message("a", 1), "u", false),
+            None,
+            "Timer E is no question"
+        );
         assert_eq!(one.registers(at(1_000), (1, SOURCE), &message("a", 2), "u", false), None);
-        assert!(one.registers(at(2_500), (1, SOURCE), &message("a", 3), "u", false).is_some(), "2 s are the least");
+        assert!(
+            one.registers(at(2_500), (1, SOURCE), &message("a", 3), "u", false).is_some(),
+            "2 s are the least"
+        );
         one.granted(&message("a", 3));
         assert_eq!(one.registers(at(5_500), (1, SOURCE), &message("a", 4), "u", false), None);
     }

@@ -101,6 +101,27 @@ impl Hosts {
         }
     }
 
+    /// Sends SIGTERM to a node, and waits for its end.
+    ///
+    /// # Panics
+    /// When it does not run, or does not end with success.
+    pub fn stop(&mut self, node: u8) {
+        let mut process = self.slot(node).take().expect("the node runs");
+        process.signal(Signal::TERM);
+        let status = process.wait().expect("the node ends after SIGTERM");
+        assert!(status.success(), "node {node}: {status}");
+    }
+
+    /// Runs `banyan node …` on a node's host.
+    ///
+    /// # Panics
+    /// When the command fails.
+    pub fn order(&self, node: u8, arguments: &[&str]) {
+        let mut command = self.net.command(Self::host(node), node::binary());
+        let output = command.arg("node").args(arguments).output().expect("the binary starts");
+        assert!(output.status.success(), "banyan node {arguments:?}: {output:?}");
+    }
+
     /// A signal to a node's process.
     pub fn signal(&self, node: u8, signal: Signal) {
         if let Some(process) = self.nodes.get(usize::from(node) - 1).and_then(Option::as_ref) {

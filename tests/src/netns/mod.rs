@@ -145,6 +145,33 @@ impl Net {
         );
     }
 
+    /// Takes a host off the bridge and puts it behind a stateful NAT, as an office's router does. Returns its address there.
+    pub fn masquerade(&self, router: &str, host: &str) -> Ipv4Addr {
+        let address = Ipv4Addr::new(192, 168, 1, 2);
+        self.join(router, host);
+        self.sh(
+            host,
+            &format!(
+                "ip link delete eth0; ip address add {address}/24 dev eth1
+                 ip route add default via 192.168.1.1"
+            ),
+        );
+        self.sh(
+            router,
+            "ip address add 192.168.1.1/24 dev eth1; echo 1 > /proc/sys/net/ipv4/ip_forward
+             nft 'table ip office {
+                 chain outbound { type nat hook postrouting priority 100; oifname eth0 masquerade; }
+                 chain input { type filter hook input priority 0; policy drop; }
+                 chain forward {
+                     type filter hook forward priority 0; policy drop
+                     ct state established,related accept
+                     iifname eth1 ct state new accept
+                 }
+             }'",
+        );
+        address
+    }
+
     /// Shell commands after which these hosts send to the machine that has an address now: a cloud has moved it.
     pub fn reroute_script(&self, hosts: &[&str]) -> String {
         hosts

@@ -41,7 +41,7 @@ fn registration(ladder: &Ladder) -> Value {
 }
 
 fn via_host(request: Leg<'_>) -> String {
-    request.last().header("Via").split([' ', ':']).nth(1).unwrap().to_owned()
+    request.last().header("Via").split([' ', ':']).nth(1).expect("a Via has a host").to_owned()
 }
 
 #[test]
@@ -59,7 +59,11 @@ fn registrations_and_probes_come_from_the_floating_address_with_the_from_of_call
     ladder.take_over();
     ladder.wait(Duration::from_secs(2));
     for (carrier, host) in carriers.iter().zip(1..) {
-        carrier.last_probe().unwrap().has(&format!("UDP {HOME}:")).has(&format!("From: <sip:line-{host}@carrier.example>"));
+        carrier
+            .last_probe()
+            .unwrap()
+            .has(&format!("UDP {HOME}:"))
+            .has(&format!("From: <sip:line-{host}@carrier.example>"));
     }
 }
 
@@ -79,6 +83,40 @@ fn a_carrier_that_ignores_the_floating_address_gets_the_nodes_own_until_it_admit
     register.with(&format!("<sip:line-7@{own}:5060>;expires=3600")).responds(200);
     register.within(3).receives("REGISTER").with(&format!("<sip:line-7@{HOME}:5060>;expires=3600"));
     register.with(&format!("<sip:line-7@{own}:5060>;expires=0"));
+}
+
+#[test]
+fn a_carrier_that_refuses_credentials_from_the_floating_address_keeps_the_binding_of_the_own() {
+    let ladder = Ladder::new(1, CUSTOMER);
+    let (carrier, own) = (ladder.udp("198.51.100.1"), node_sip(ladder.holder()).to_string());
+    add_gateway(&ladder, "sip:198.51.100.1", "probe.interval = '0s'");
+    let register = carrier.receives("REGISTER");
+    let refuse = || {
+        assert_eq!(via_host(register), HOME.to_string());
+        register.response(401).with("WWW-Authenticate: Digest realm=\"carrier\", nonce=\"1\"").send();
+        register.receives("REGISTER").responds(403);
+    };
+    refuse();
+    assert_eq!(via_host(register.within(61).receives("REGISTER")), own);
+    register.responds(200).within(11).receives("REGISTER");
+    refuse();
+    assert_eq!(via_host(register.within(1).receives("REGISTER")), own);
+    assert_eq!(registration(&ladder)["state"], "registered");
+    register.responds(200);
+    assert_eq!(via_host(register.within(3_500).receives("REGISTER")), own);
+}
+
+#[test]
+fn a_home_with_a_transport_that_its_node_lacks_backs_off_after_a_refusal() {
+    let ladder = Ladder::configured(1, CUSTOMER, |mut config| {
+        config.listen.retain(|(transport, _)| *transport == trunk::Transport::Udp);
+        config
+    });
+    let carrier = ladder.tcp("198.51.100.1");
+    add_gateway(&ladder, "sip:198.51.100.1;transport=tcp", "probe.interval = '0s'");
+    carrier.receives("REGISTER").responds(403);
+    ladder.wait(Duration::from_secs(20));
+    assert_eq!(registration(&ladder)["state"], "failed");
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn with_moving_address(resources: &str) -> Ladder {
 fn a_successor_resets_the_connections_of_a_dead_node() {
     let ladder = with_moving_address(PARTIES);
     let pbx = ladder.tcp("192.0.2.1");
-    let options = pbx.request("OPTIONS", "").send().receives(200);
+    let options = pbx.request("OPTIONS", "ping").send().receives(200);
     ladder.wait(Duration::from_secs(1));
     ladder.kill(ladder.holder());
     ladder.wait(Duration::from_millis(1));
@@ -72,7 +72,7 @@ fn a_drain_closes_its_connections_before_the_address_leaves() {
         config.home_networks.insert(config.floating[0].name.clone(), network);
         node::NodeConfig { supports: 15, ..config }
     });
-    let options = ladder.tcp("192.0.2.1").request("OPTIONS", "").send().receives(200);
+    let options = ladder.tcp("192.0.2.1").request("OPTIONS", "ping").send().receives(200);
     ladder.drain(ladder.holder());
     ladder.wait(Duration::from_secs(1));
     assert!(!options.is_connected());
@@ -144,7 +144,7 @@ fn a_ringing_call_is_cancelled_only_if_its_caller_has_given_it_up() {
         } else {
             pbx.disconnects();
         }
-        a.receives(180).receives("OPTIONS").responds(status);
+        a.within(4).receives(180).receives("OPTIONS").responds(status);
         if status == 200 {
             b.receives_nothing(10).answers(a).hangs_up_on(a);
             continue;
@@ -165,7 +165,7 @@ fn a_caller_that_was_gone_before_the_answer_is_not_billed() {
     pbx.disconnects();
     ladder.wait(Duration::from_secs(1));
     b.responds(200).receives("ACK");
-    a.receives(200).receives("OPTIONS").responds(481);
+    a.within(5).receives(200).receives("OPTIONS").responds(481);
     b.receives("BYE").responds(200);
     assert_eq!(ladder.record()["duration_ms"], 0);
 }
@@ -192,7 +192,8 @@ fn a_drain_waits_a_bounded_time_for_a_call_that_rings_on_a_stream() {
 #[test]
 fn a_bye_waits_for_a_pbx_behind_nat_that_registers_again_after_a_minute() {
     let ladder = Ladder::new(1, REGISTERING);
-    let (pbx, carrier) = (ladder.tcp("192.0.2.1").account("office", "a long secret"), ladder.udp("198.51.100.1"));
+    let (pbx, carrier) =
+        (ladder.tcp("192.0.2.1").account("office", "a long secret"), ladder.udp("198.51.100.1"));
     let contact = "Contact: <sip:office@10.0.0.9;transport=tcp>";
     pbx.register(600).with(contact).send().receives(200);
     let a = carrier.calls(OURS);
@@ -205,12 +206,57 @@ fn a_bye_waits_for_a_pbx_behind_nat_that_registers_again_after_a_minute() {
 }
 
 #[test]
+fn a_request_in_one_call_makes_a_pbx_behind_nat_reachable_for_all() {
+    let ladder = Ladder::new(1, REGISTERING);
+    let (pbx, carrier) =
+        (ladder.tcp("192.0.2.1").account("office", "a long secret"), ladder.udp("198.51.100.1"));
+    let contact = "Contact: <sip:office@10.0.0.9;transport=tcp>";
+    pbx.register(600).with(contact).send().receives(200);
+    let [first, second] = [(); 2].map(|()| {
+        let a = carrier.calls(OURS);
+        (a, pbx.is_called().response(200).with(contact).send().is_acknowledged_by(a))
+    });
+    ladder.take_over();
+    first.0.sends("BYE").receives(200);
+    first.1.receives_nothing(10);
+    second.1.hangs_up_on(second.0);
+    first.1.within(1).receives("BYE").responds(200);
+    carrier.calls(OURS);
+    pbx.is_called();
+}
+
+#[test]
+fn a_successor_calls_a_ringing_pbx_at_its_contact_when_the_connection_of_its_registration_is_gone() {
+    let ladder = Ladder::new(1, REGISTERING);
+    let (pbx, carrier) =
+        (ladder.tcp("192.0.2.1").account("office", "a long secret"), ladder.udp("198.51.100.1"));
+    pbx.register(600).send().receives(200);
+    let a = carrier.calls(OURS);
+    let b = pbx.is_called().responds(180);
+    a.receives(180);
+    ladder.take_over();
+    ladder.wait(Duration::from_secs(5));
+    b.answers(a).hangs_up_on(a);
+}
+
+#[test]
+fn a_pbx_whose_contact_names_a_lost_connection_gets_its_bye_at_its_target() {
+    let ladder = Ladder::new(1, PARTIES);
+    let (pbx, carrier) = (ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1"));
+    let a = pbx.invite(FAR).with("Contact: <sip:192.0.2.1:50001;transport=tcp;ob>").send();
+    let b = carrier.answers(a);
+    ladder.take_over();
+    b.hangs_up_on(a);
+}
+
+#[test]
 fn a_carrier_with_an_address_in_its_contact_is_verified_by_the_name_of_its_gateway() {
     let ladder = Ladder::new(1, PARTIES);
     ladder.outside().host("sip.carrier.example", "198.51.100.1");
     ladder.set("gateway carrier", "targets = ['sip:sip.carrier.example:5061;transport=tls']");
     ladder.wait(Duration::from_secs(2));
-    let (pbx, carrier) = (ladder.tcp("192.0.2.1"), ladder.tls_as("198.51.100.1:5061", &["sip.carrier.example"], None));
+    let (pbx, carrier) =
+        (ladder.tcp("192.0.2.1"), ladder.tls_as("198.51.100.1:5061", &["sip.carrier.example"], None));
     // It is admitted by its address, from a port of its own choice.
     let a = carrier.invite(OURS).with("From: <sip:+493012345678@198.51.100.1>;tag=1").send();
     let b = pbx.answers(a);

@@ -23,6 +23,7 @@ mod t20_region;
 mod t20_rehome;
 mod t20_rehome_audio;
 mod t20_shipped_hooks;
+mod t20_streams;
 mod t20_systemd;
 mod t21_bad_day;
 mod t21_members_faults;

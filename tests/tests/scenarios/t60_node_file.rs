@@ -93,9 +93,17 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         &["media", "advertise", "media_advertise", "local_networks", "device"],
         "t20_an_interface_of_a_home_has_its_own_device_and_addresses",
     ),
-    ("[[home]]", &["tls_name"], "t30_check_warns_of_a_home_without_tls_and_of_a_contact_outside_the_certificate"),
+    (
+        "[[home]]",
+        &["tls_name"],
+        "t30_check_warns_of_a_home_without_tls_and_of_a_contact_outside_the_certificate",
+    ),
     ("[sip]", &["tls_name"], "t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface"),
-    ("[[interface]]", &["tls_name"], "t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface"),
+    (
+        "[[interface]]",
+        &["tls_name"],
+        "t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface",
+    ),
     ("[media]", &["kernel"], "t20_without_the_kernel_path_the_process_relays_and_says_why"),
     ("[[home]]", &["region"], "t20_a_home_goes_to_the_node_of_its_region"),
     (

@@ -45,6 +45,8 @@ struct State {
     life: Option<Life>,
     /// The pipe to the guard, while there is one.
     pipe: Option<ChildStdin>,
+    /// It has a copy of that pipe.
+    socket_holder: Option<syscall::DescriptorHolder>,
     /// Which guard it is; when it began.
     guard: u64,
     began: Instant,
@@ -154,7 +156,12 @@ impl Keeper {
         // A guard that stands still must not stop its server.
         rustix::io::ioctl_fionbio(&pipe, true)?;
         let interfaces = self.places.keys().filter_map(|it| Some((*it, self.interface(*it)?.to_owned())));
+        let holder = super::sockets::hold(&pipe, child.stdout.as_ref().ok_or(io::ErrorKind::BrokenPipe)?);
+        if let Err(error) = &holder {
+            tracing::warn!(%error, "if this server is killed, its TCP peers may reconnect before its address has moved");
+        }
         let mut state = self.lock();
+        state.socket_holder = holder.ok();
         state.pipe = Some(pipe);
         state.guard += 1;
         state.began = self.clock.now();
@@ -282,6 +289,7 @@ impl State {
         if let Err(error) = pipe.write_all(&line) {
             tracing::error!(%error, "the guard does not listen");
             self.pipe = None;
+            self.socket_holder = None;
             self.kept.clear();
         }
     }
@@ -307,6 +315,7 @@ fn listen(mut child: Child, state: &Mutex<State>, guard: u64) {
     let mut state = lock(state);
     if state.guard == guard {
         state.pipe = None;
+        state.socket_holder = None;
         state.waiting.clear();
         state.kept.clear();
     }

@@ -15,6 +15,7 @@ mod keeper;
 mod netlink;
 mod protocol;
 mod runner;
+mod sockets;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,6 +38,7 @@ use watch::Watch;
 pub(crate) use death_notice::{bind, hear};
 pub(crate) use keeper::{Keeper, Place};
 pub(crate) use runner::Program;
+pub(crate) use sockets::await_predecessor;
 
 /// Runs `banyan guard`, until the server ends.
 ///
@@ -131,8 +133,13 @@ impl Guard {
             let line = std::mem::replace(bytes, rest);
             // The server is the same program; what can't be read was not written by it.
             let order = serde_json::from_slice(&line)?;
+            let has_ended = matches!(order, Order::Ended);
             if let Some(report) = self.take(order) {
                 self.report(report)?;
+            }
+            if has_ended {
+                io::stdout().write_all(b"\0")?;
+                io::stdout().flush()?;
             }
         }
         Ok(())
@@ -149,6 +156,10 @@ impl Guard {
             }
             Order::Live(life) => {
                 self.life = Some(life);
+                None
+            }
+            Order::Ended => {
+                self.perform(|fence, now| fence.hold(now, BTreeSet::new(), now));
                 None
             }
             Order::Hold(hold) => {

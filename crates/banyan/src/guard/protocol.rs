@@ -15,6 +15,8 @@ pub(super) enum Order {
     Live(Life),
     /// Keep these addresses until then, and no others.
     Hold(Hold),
+    /// The server has ended, and its sockets are still open. The guard removes the addresses, then writes a NUL byte.
+    Ended,
 }
 
 /// The server incarnation that a guard watches.

@@ -253,6 +253,13 @@ pub enum Event {
     Rests(SocketAddr, u32),
     /// A carrier's host has failed an INVITE, so it may have lost our registration.
     HostFailed(SocketAddr, HostFailure),
+    /// A registered peer whose connection is lost has sent a request on another.
+    Reconnected {
+        /// The source of its lost connection.
+        from: SocketAddr,
+        /// The new connection.
+        to: Flow,
+    },
     /// Media flowed one way only for longer than the trunk's `silence`.
     OneWayAudio(Side),
     /// Both peers know that the call is in another home now.

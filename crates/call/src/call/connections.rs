@@ -12,6 +12,7 @@ use sip::Message;
 use crate::base::sides::Sides;
 use crate::call::Call;
 use crate::dialogs::leg::Role;
+use crate::dialogs::liveness::RESET_WITHIN;
 use crate::dialogs::moves::{KnownPeer, RECONNECT};
 use crate::setup::invitation::Prack;
 
@@ -31,6 +32,8 @@ struct RingingCheck {
     deadline: Option<Instant>,
     /// The attempt during which the check began.
     attempt: u16,
+    /// Whether our responses may go into the old connection until the first request.
+    is_half_closed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,10 +68,15 @@ impl Call {
         let checks = self.connection_checks.get_or_insert_default();
         checks.losses = checks.losses.saturating_add(1);
         // A peer that closes each connection after its response must not be probed without a pause.
-        let delay = if checks.losses > PROMPT_CHECKS_MAX { LATER_CHECKS } else { Duration::ZERO };
+        let delay = if checks.losses > PROMPT_CHECKS_MAX { LATER_CHECKS } else { PEER_REACTION };
         for side in Side::BOTH.into_iter().filter(|side| *sides.of(*side)) {
             if self.dialogs.legs().with_role(Role::of(side)).is_none() {
-                self.check_ringing(side, delay);
+                let is_half_closed = side == Side::Ingress;
+                self.check_ringing(
+                    side,
+                    if is_half_closed { delay.max(HALF_CLOSED) } else { delay },
+                    is_half_closed,
+                );
             } else if side == Side::Ingress && self.dialogs.awaits_ack() {
                 // The caller must first get a retransmission of the 200.
                 let times = self.cx.times();
@@ -88,19 +96,20 @@ impl Call {
     /// Checks the peers on streams of a ringing call that is restored.
     pub(super) fn check_restored_ringing(&mut self, is_callee_ringing: bool) {
         if self.invitation.as_ref().is_some_and(|invitation| invitation.flow().is_reliable()) {
-            self.check_ringing(Side::Ingress, Duration::ZERO);
+            self.check_ringing(Side::Ingress, RESET_WITHIN, false);
         }
         if is_callee_ringing && self.flow_mut(Side::Egress).is_some_and(|flow| flow.is_reliable()) {
-            // The dialer has just sent the INVITE again.
-            self.check_ringing(Side::Egress, INVITE_AGAIN);
+            // The dialer has just sent the INVITE again, perhaps before the callee has noticed the reset.
+            self.check_ringing(Side::Egress, RESET_WITHIN, false);
         }
     }
 
-    fn check_ringing(&mut self, side: Side, delay: Duration) {
+    fn check_ringing(&mut self, side: Side, delay: Duration, is_half_closed: bool) {
         let check = RingingCheck {
             next: Next::Send(self.cx.now() + delay),
             deadline: None,
             attempt: self.cx.attempts(),
+            is_half_closed,
         };
         *self.connection_checks.get_or_insert_default().ringing.of_mut(side) = Some(check);
     }
@@ -124,7 +133,13 @@ impl Call {
     fn tend_caller(&mut self, check: RingingCheck) -> Option<RingingCheck> {
         if self.dialogs.legs().with_role(Role::Caller).is_some() && self.cx.is_active() {
             // A callee or a flow has answered first. If the caller is gone, the call has no duration.
-            self.dialogs.check_peer(&self.cx, Side::Ingress, AFTER_ANSWER);
+            let (times, now) = (self.cx.times(), self.cx.now());
+            let delay = match check.next {
+                Next::Send(at) if now < at && check.is_half_closed => times.t2 + times.t1,
+                Next::Send(at) => at.since(now).max(AFTER_ANSWER),
+                Next::AwaitDialog | Next::AwaitResponse(_) => AFTER_ANSWER,
+            };
+            self.dialogs.check_peer(&self.cx, Side::Ingress, delay);
             return None;
         }
         if self.cx.has_ended() || self.invitation.as_ref()?.is_cancelled() {
@@ -132,7 +147,8 @@ impl Call {
         }
         match check.next {
             Next::Send(at) if self.cx.now() < at => return Some(check),
-            Next::AwaitResponse(_) => return Some(check),
+            Next::AwaitResponse(number) if self.dialogs.exchanges().is_pending(number) => return Some(check),
+            Next::AwaitResponse(_) => return self.caller_probe_failed(check),
             Next::Send(_) | Next::AwaitDialog => {}
         }
         let Some(fork) = self.dialogs.early().len().checked_sub(1) else {
@@ -155,6 +171,19 @@ impl Call {
         let exchange = dialogs.probe_caller(cx, fork, invitation.flow())?;
         let deadline = check.deadline.or(Some(cx.now() + UNREACHABLE_MAX));
         Some(RingingCheck { next: Next::AwaitResponse(exchange), deadline, ..check })
+    }
+
+    /// The probe of a ringing caller has timed out or could not be sent. Returns the check, if it goes on.
+    fn caller_probe_failed(&mut self, check: RingingCheck) -> Option<RingingCheck> {
+        let now = self.cx.now();
+        if check.deadline.is_none_or(|deadline| now < deadline) {
+            return Some(RingingCheck { next: Next::Send(now + RECONNECT), ..check });
+        }
+        // The emergency service may still want to know of the call.
+        if !self.cx.is_emergency() {
+            self.caller_is_gone();
+        }
+        None
     }
 
     fn tend_callee(&mut self, check: RingingCheck) -> Option<RingingCheck> {
@@ -200,9 +229,11 @@ impl Call {
         true
     }
 
-    /// The callee has responded to its INVITE.
+    /// The callee has responded to its INVITE. That counts only after the check's own copy of it.
     pub(super) fn callee_responded(&mut self) {
-        self.take_ringing_check(Side::Egress);
+        if let Some(checks) = &mut self.connection_checks {
+            checks.ringing.egress.take_if(|check| check.deadline.is_some());
+        }
     }
 
     /// Takes the response to the request of an exchange. Returns whether that is the probe of a ringing caller.
@@ -215,7 +246,7 @@ impl Call {
         if status >= 200 {
             self.take_ringing_check(Side::Ingress);
         }
-        if status == 481 {
+        if matches!(status, 408 | 481) {
             self.caller_is_gone();
         }
         true
@@ -232,13 +263,10 @@ impl Call {
             let Some(check) = self.take_ringing_check(side) else { continue };
             let has_time = check.deadline.is_none_or(|deadline| now < deadline);
             let next = match (side, check.next) {
-                (Side::Ingress, Next::AwaitResponse(_)) if has_time => Next::Send(now + RECONNECT),
-                // The emergency service may still want to know of the call.
-                (Side::Ingress, Next::AwaitResponse(_)) if self.cx.is_emergency() => continue,
-                (Side::Ingress, Next::AwaitResponse(_)) => {
-                    self.caller_is_gone();
-                    continue;
-                }
+                (Side::Ingress, Next::AwaitResponse(_)) => match self.caller_probe_failed(check) {
+                    Some(check) => check.next,
+                    None => continue,
+                },
                 (Side::Ingress, next) => next,
                 (Side::Egress, _) if has_time && self.follow_ringing_binding(side) => {
                     callee_waits = true;
@@ -271,9 +299,13 @@ fn contact_of<'a>(side: Side, invite: &Message<'a>) -> Option<&'a str> {
     std::str::from_utf8(uri).ok()
 }
 
-/// The number of lost connections after each of which a call checks its peers at once, and the delay after further ones.
+/// The number of lost connections after each of which a call checks its peers promptly, and the delay after further ones.
 const PROMPT_CHECKS_MAX: u8 = 4;
 const LATER_CHECKS: Duration = Duration::from_secs(30);
+/// The time in which a peer ends the calls that it gives up with a connection. Asterisk needs up to 220 ms.
+const PEER_REACTION: Duration = Duration::from_secs(1);
+/// For this long after a peer's FIN, the transport may still write responses into the old connection.
+const HALF_CLOSED: Duration = Duration::from_millis(3_100);
 /// How long a ringing peer has to become reachable.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(8);
 /// The interval at which a callee gets its INVITE again.

@@ -316,6 +316,7 @@ impl Call {
     }
 
     fn follow_connection(&mut self, side: Side, flow: Flow) {
+        self.dialogs.report_reconnection(&mut self.cx, side, flow);
         if let Some(known) = self.flow_mut(side) {
             next_hop::follow_connection(known, flow);
         }

@@ -383,6 +383,12 @@ impl Exchanges {
         self.all.iter().position(|exchange| exchange.number == number)
     }
 
+    /// Whether the request of the exchange with this number still waits for its final response.
+    pub fn is_pending(&self, number: u32) -> bool {
+        let sent = self.find(number).and_then(|index| self.all.get(index)?.sent.as_ref());
+        sent.is_some_and(|sent| !sent.client.is_final() && !sent.client.is_terminated())
+    }
+
     /// The server transaction of the exchange at `index`, and what belongs to it.
     pub(super) fn asked(&self, index: usize) -> Option<&Asked> {
         self.all.get(index)?.asked.as_deref()

@@ -12,6 +12,7 @@ use crate::base::hangup::Hangup;
 use crate::base::io::RelayChange;
 use crate::base::scope::Scope;
 use crate::base::sides::Sides;
+use crate::dialogs::moves::CONNECTION_WAIT_MAX;
 use crate::dialogs::{Dialogs, Queued};
 use crate::media::Media;
 
@@ -115,10 +116,9 @@ impl Dialogs {
         let on_stream = Sides::from_fn(|side| {
             self.legs.get(side).is_some_and(|leg| leg.flow.is_reliable()) && !told.of(side)
         });
-        // A dead node closes nothing, so a peer can still write its BYE into the old connection after the first probe.
-        let has_died = cx.context().bindings.former_holder_seen_at().is_some();
+        // The first probe may arrive before the peer has noticed the end of its old connection.
         let checks = Sides::from_fn(|side| {
-            let probe_at = (has_died && *on_stream.of(side)).then(|| cx.now() + RESET_WITHIN);
+            let probe_at = on_stream.of(side).then(|| cx.now() + RESET_WITHIN);
             Some(Check::new(cx, last_alive, probe_at))
         });
         self.liveness =
@@ -203,6 +203,14 @@ impl Dialogs {
                     self.ask_presence(cx, side);
                 }
                 Some(_) if cx.now() < check.deadline => self.ask_presence(cx, side),
+                // Only this peer can open a connection, and it may hold the call without media.
+                Some(leg)
+                    if leg.flow.is_reliable()
+                        && leg.binding.is_some()
+                        && cx.now() < check.deadline + CONNECTION_WAIT_MAX =>
+                {
+                    self.ask_presence(cx, side);
+                }
                 // A peer on a stream that need not send media may just not have connected again.
                 Some(leg) if !leg.flow.is_reliable() || media.is_expected_from(side) => {
                     return Some(
@@ -230,8 +238,8 @@ impl Dialogs {
 const LOOK: Duration = Duration::from_secs(5);
 /// The time for which a peer may be without media before that causes a probe.
 const MEDIA_WAIT: Duration = Duration::from_secs(4);
-/// By this time after a takeover, the former holder's connections are reset.
-const RESET_WITHIN: Duration = Duration::from_secs(2);
+/// By this time after a takeover, the former holder's connections are reset, and the peers have acted on that.
+pub(crate) const RESET_WITHIN: Duration = Duration::from_secs(2);
 const PROBE_POSTPONED: Duration = Duration::from_secs(1);
 /// TCP keep-alives find a lost connection within this time.
 const UNNOTICED_MAX: Duration = Duration::from_secs(60);

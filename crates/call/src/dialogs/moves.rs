@@ -7,23 +7,24 @@ use std::time::Duration;
 use machine::Machine;
 use machine::museum::planted;
 use record::{Change, Flow, Side};
-use sip::Uri;
+use sip::{Framing, Message, Uri};
 use transaction::NonInviteClient;
-use trunk::{Party, Registered};
+use trunk::{Party, Registered, Transport};
 
 use crate::base::identity::Identity;
+use crate::base::io::Event;
 use crate::base::scope::Scope;
 use crate::base::sides::Sides;
 use crate::dialogs::Dialogs;
-use crate::dialogs::exchange::Client;
+use crate::dialogs::exchange::{Client, Sent};
 use crate::dialogs::leg::Role;
 use crate::media::Media;
 
 /// The retry interval for a request whose peer has lost its connection.
 pub(crate) const RECONNECT: Duration = Duration::from_millis(500);
-/// How long the transaction of a BYE is put off while it waits for a connection. A PBX whose first attempt to reconnect
-/// fails often tries again after a minute.
-const BYE_WAIT_MAX: Duration = Duration::from_secs(64);
+/// How long a BYE or a liveness check is put off while it waits for a connection. A PBX whose first attempt to
+/// reconnect fails often tries again after a minute.
+pub(super) const CONNECTION_WAIT_MAX: Duration = Duration::from_secs(64);
 
 impl Dialogs {
     /// The flow of the leg with a side's role, to be changed.
@@ -70,16 +71,31 @@ impl Dialogs {
         }
     }
 
+    /// The peer of a side has sent a request along `flow`. If its registration names a lost connection, its other calls
+    /// need this one.
+    pub fn report_reconnection(&self, cx: &mut Scope, side: Side, flow: Flow) {
+        let Some(leg) = self.legs.with_role(Role::of(side)) else { return };
+        if leg.binding.is_some()
+            && flow.is_reliable()
+            && leg.flow.has_same_ends(flow)
+            && leg.flow.remote != flow.remote
+        {
+            cx.report(Event::Reconnected { from: leg.flow.remote, to: flow });
+        }
+    }
+
     /// Requests along `flow` could not be sent. Where only their peer can open a connection, they wait for one, as long as
     /// their transactions last.
-    pub(super) fn await_connection(&mut self, cx: &Scope, flow: Flow) {
-        for sent in
-            self.exchanges.all_sent().filter(|sent| sent.fails_with(cx, flow) && !sent.client.is_final())
-        {
-            if self.legs.get(sent.side).is_some_and(|leg| leg.binding.is_some()) {
+    pub(super) fn await_connection(&mut self, cx: &mut Scope, flow: Flow) {
+        for sent in self.exchanges.all_sent() {
+            let is_registered = self.legs.get(sent.side).is_some_and(|leg| leg.binding.is_some());
+            if is_registered && sent.fails_with(cx, flow) && !sent.client.is_final() {
+                if sent.waits_since.is_none() {
+                    try_contact(cx, sent);
+                }
                 sent.again_at.get_or_insert(cx.now() + RECONNECT);
                 let since = *sent.waits_since.get_or_insert(cx.now());
-                if sent.bytes.starts_with(b"BYE ") && cx.now().since(since) < BYE_WAIT_MAX {
+                if sent.bytes.starts_with(b"BYE ") && cx.now().since(since) < CONNECTION_WAIT_MAX {
                     let mut client = NonInviteClient::start(cx.now(), cx.times(), true, sent.bytes.clone());
                     let _sent_by_reconnect = client.poll_output();
                     sent.client = Client::Other(client);
@@ -114,6 +130,19 @@ impl Dialogs {
         if before.ip() != flow.remote.ip() && cx.is_answered() {
             self.relay_answered(cx, media);
         }
+    }
+}
+
+/// Sends a request to the Contact of a peer that has registered over TLS without NAT. A PBX listens there and has a
+/// certificate; a telephone may have neither, so this is tried once.
+fn try_contact(cx: &mut Scope, sent: &Sent) {
+    let Ok(message) = Message::parse(&sent.bytes, Framing::Stream) else { return };
+    let remote = cx.source(sent.side, sent.flow).dialled(&message);
+    if sent.flow.transport == Transport::Tls
+        && remote.ip() == sent.flow.remote.ip()
+        && remote != sent.flow.remote
+    {
+        cx.send(Flow { remote, connection: 0, ..sent.flow }, sent.bytes.clone());
     }
 }
 

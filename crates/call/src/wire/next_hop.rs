@@ -241,6 +241,35 @@ pub(crate) fn target_address(target: &trunk::Target) -> Option<SocketAddr> {
     Some(SocketAddr::new(target.host.ip()?, port))
 }
 
+/// The address of a target. A device that has registered over TCP may have lost the connection that a plan names; then it
+/// is at its new connection, or at its Contact.
+pub(crate) fn current_address(bindings: &dyn trunk::Bindings, target: &trunk::Target) -> Option<SocketAddr> {
+    let planned = target_address(target)?;
+    let (trunk::Party::Trunk { name, account: Some(account) }, Transport::Tcp) =
+        (&target.party, target.transport)
+    else {
+        return Some(planned);
+    };
+    let address_of =
+        |uri: &str| Uri::parse(uri.as_bytes()).ok()?.socket_address(Transport::Tcp.default_port());
+    let mut current = None;
+    for (_, binding) in bindings.all_of(name, *account) {
+        let port = binding.port.unwrap_or(Transport::Tcp.default_port());
+        let address = binding.host.ip().map(|ip| SocketAddr::new(ip, port));
+        if address == Some(planned) {
+            return address;
+        }
+        let is_device = binding.transport == Transport::Tcp
+            && !binding.is_source
+            && binding.host == target.host
+            && address_of(&binding.uri) == address_of(&target.uri);
+        if is_device {
+            current = address;
+        }
+    }
+    current.or(Some(planned))
+}
+
 /// A peer that sends on a new connection has lost the old one, even if we have not noticed. Our requests use the
 /// new connection from now on (OpenSIPS/opensips#3903).
 pub(crate) fn follow_connection(known: &mut Flow, received: Flow) {

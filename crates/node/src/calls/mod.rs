@@ -38,6 +38,7 @@ use crate::sip::bindings::ExpiringAddresses;
 use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::locator::Locator;
 use crate::sip::outlet::Outlet;
+use crate::sip::reconnections::Reconnections;
 use crate::sip::response_cache::ResponseCache;
 use crate::site::Site;
 use crate::site::home::LINGER;
@@ -57,6 +58,7 @@ pub(crate) struct Common {
     /// Hosts that have asked for a pause with Retry-After.
     pub(crate) resting: Arc<ExpiringAddresses>,
     pub(crate) failed_hosts: Arc<FailedHosts>,
+    pub(crate) reconnections: Arc<Reconnections>,
 }
 
 /// A call that is to get an actor.
@@ -234,6 +236,7 @@ impl Calls {
                 leaving.into_iter().for_each(|leaving| self.abandon(leaving));
             }
             Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
+            Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
             Event::Rests(host, seconds) => {
                 self.common.resting.note(host, Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX));
             }
@@ -438,6 +441,9 @@ fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         }
         Event::HostFailed(host, failure) => {
             tracing::debug!(call = %id, %host, ?failure, "a carrier's host has failed")
+        }
+        Event::Reconnected { from, to } => {
+            tracing::debug!(call = %id, %from, to = %to.remote, "a registered peer has another connection");
         }
         Event::Rehomed => {
             add(&metrics.rehomed);

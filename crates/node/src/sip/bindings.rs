@@ -13,6 +13,7 @@ use machine::Instant;
 use trunk::{Bindings, Claims, Host, Name, Registered, Registration, SipTarget, Transport};
 
 use crate::lock;
+use crate::sip::reconnections::Reconnections;
 use crate::sip::target_names::TargetNames;
 use crate::site::Site;
 use crate::site::home_ports::HomePorts;
@@ -26,6 +27,7 @@ pub(crate) struct Located {
     pub(crate) undialled: Arc<ExpiringAddresses>,
     /// Hosts that have sent 503 with Retry-After.
     pub(crate) resting: Arc<ExpiringAddresses>,
+    pub(crate) reconnections: Arc<Reconnections>,
     pub(crate) network: Arc<dyn env::Network>,
     pub(crate) relay: Arc<dyn env::Relay>,
     pub(crate) ports: Arc<HomePorts>,
@@ -56,19 +58,32 @@ impl Located {
     fn registered(&self, binding: &Binding) -> Registered {
         let (place, flow) = (&binding.place, binding.place.flow);
         let is_direct = place.path.is_empty();
+        // RFC 5626 §4.3: nothing listens at such a Contact.
+        let names_connection = flow.transport == Transport::Tcp
+            && (place.host.ip(), place.port) == (Some(flow.remote.ip()), Some(flow.remote.port()))
+            && sip::Uri::parse(place.contact.as_bytes()).is_ok_and(|uri| uri.param(b"ob").is_some());
         let mut found = Registered {
             uri: place.contact.clone(),
             host: place.host.clone(),
             port: place.port,
             transport: place.transport,
             route: place.path.clone(),
-            is_source: place.behind_nat || (is_direct && flow.transport == Transport::Tls),
+            is_source: place.behind_nat
+                || (is_direct && (flow.transport == Transport::Tls || names_connection)),
         };
         // While the connection of its REGISTER is open, that is the route to the account, regardless of its Contact
         // (RFC 5626 §5.3).
         let is_over_tcp = is_direct && (flow.transport, place.transport) == (Transport::Tcp, Transport::Tcp);
         if is_over_tcp && place.home == self.home && self.streams.is_connected(flow.local, flow.remote) {
             (found.host, found.port) = (Host::Ip(flow.remote.ip().to_canonical()), Some(flow.remote.port()));
+        }
+        if found.is_source
+            && let Some(new) = self.reconnections.get(flow.remote)
+            && new.has_same_ends(flow)
+            && self.streams.is_open(new.connection)
+            && !self.streams.is_connected(flow.local, flow.remote)
+        {
+            found.port = Some(new.remote.port());
         }
         found
     }

@@ -10,6 +10,7 @@ pub(crate) mod held_sends;
 pub(crate) mod incoming;
 pub(crate) mod locator;
 pub(crate) mod outlet;
+pub(crate) mod reconnections;
 pub(crate) mod response_cache;
 pub(crate) mod source_names;
 pub(crate) mod stateless;

@@ -243,10 +243,22 @@ impl TransportLayer {
         }
         let elsewhere = |bytes: &[u8]| match Message::parse(bytes, Framing::Stream) {
             // A `CAME` flow is an inbound connection, and its peer has no listener to dial.
-            Ok(message) if flow.connection != Flow::CAME => Heard { flow, nat: Nat::Auto }.dialled(&message),
+            Ok(message) if flow.connection != Flow::CAME => self.dialled(flow, &message),
             _ => flow.remote,
         };
         self.streams.send_or(peer(flow), bytes, elsewhere);
+    }
+
+    /// The address to dial for a message whose connection is gone. A Contact with `ob` names only that connection
+    /// (RFC 5626 §4.3), so its party's target takes its place.
+    fn dialled(&self, flow: Flow, message: &Message<'_>) -> SocketAddr {
+        let address = Heard { flow, nat: Nat::Auto }.dialled(message);
+        let names_connection = address == flow.remote
+            && message.routes().next().is_none()
+            && message.request_uri().is_ok_and(|uri| uri.param(b"ob").is_some());
+        let target =
+            || self.homes.at(flow.local)?.context().resources.target_at(address.ip(), flow.transport);
+        names_connection.then(target).flatten().unwrap_or(address)
     }
 
     /// Sends a message regardless of the lease, from this node's own address or a kept one. It must commit to nothing,

@@ -1,6 +1,7 @@
 //! The node from which each floating home would be taken over.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use call::{HomeId, NodeId};
 use cluster::State;
@@ -41,11 +42,19 @@ impl FormerHolders {
     }
 
     /// The former holder of a home that this node acquires.
-    pub(super) fn take(&mut self, state: &State, home: HomeId) -> FormerHolder {
+    pub(super) fn take(&mut self, state: &State, home: HomeId, now: Instant) -> FormerHolder {
         let Some(node) = self.holders.remove(&home) else { return FormerHolder::Unknown };
         if state.node(node).is_some_and(|node| node.alive) {
             return FormerHolder::Alive;
         }
-        self.seen.get(&node).map_or(FormerHolder::Unknown, |at| FormerHolder::Dead(*at))
+        match self.seen.get(&node) {
+            Some(at) if now.since(*at) <= REPORT_AGE_MAX => FormerHolder::Dead(*at),
+            // Only the link between the two nodes may have failed then, so the report does not date the death.
+            Some(_) => FormerHolder::Dead(now),
+            None => FormerHolder::Unknown,
+        }
     }
 }
+
+/// The longest time from a node's last report to a takeover that its death explains.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(60);

@@ -98,7 +98,7 @@ pub(crate) struct Moves {
 
 /// Why a home is released.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Parting {
+enum Release {
     /// This node gives it away, and may use its address until then.
     Planned,
     /// Another node may have it already.
@@ -158,7 +158,7 @@ impl HomeKeeper {
         // Not sooner: `tend_homes` leaves such a home whenever any other moves.
         *lock(&self.moves.yielding) = Some(id);
         self.homes.get(id).iter().filter(|home| home.has_hook).for_each(|home| home.linger());
-        self.leave(id, Parting::Planned).await;
+        self.leave(id, Release::Planned).await;
         let moved = self.site.cluster.yield_home(id, epoch).await;
         *lock(&self.moves.yielding) = None;
         if !moved {
@@ -244,7 +244,7 @@ impl HomeKeeper {
                 continue;
             }
             if !is_held {
-                lost.push(self.leave(home.id, Parting::Lost));
+                lost.push(self.leave(home.id, Release::Lost));
             }
         }
         // All at once: a lease that came while one home's calls stop would announce the others' addresses again.
@@ -295,7 +295,8 @@ impl HomeKeeper {
         sockets: Sockets,
     ) -> Result<(), StartError> {
         let ports = HomePorts::new(self.ports(config, held.home)?);
-        let former = self.site.cluster.read(|state| lock(&self.moves.holders).take(state, held.home));
+        let former =
+            self.site.cluster.read(|state| lock(&self.moves.holders).take(state, held.home, self.site.now()));
         // Calls do not wait for the hook if a living node has handed the home over.
         let hook_wait = if matches!(former, FormerHolder::Alive) { Duration::ZERO } else { HOOK_WAIT };
         let awaited = Arc::new(Mutex::new(config.has_hook.then_some(hook_wait)));
@@ -320,7 +321,7 @@ impl HomeKeeper {
             && !is_lost()
             && let Err(error) = self.add_addresses(&home).await
         {
-            self.leave(home.id, Parting::Lost).await;
+            self.leave(home.id, Release::Lost).await;
             return Err(error);
         }
         count += self.rebuild_all(direct).await;
@@ -328,7 +329,7 @@ impl HomeKeeper {
             tracing::info!(home = %home.name, calls = count, "calls taken over");
         }
         if is_lost() {
-            self.leave(home.id, Parting::Lost).await;
+            self.leave(home.id, Release::Lost).await;
         } else if config.has_hook {
             // Other homes don't wait for it. Releasing the home ends the task.
             home.listens(self.site.spawn("hook", self.clone().run_hook(home.clone(), sockets, awaited)));
@@ -360,6 +361,7 @@ impl HomeKeeper {
                 home: held.home,
                 streams: self.transport.streams.clone(),
                 undialled: self.undialled.clone(),
+                reconnections: self.calls.common.reconnections.clone(),
                 resting: self.calls.common.resting.clone(),
                 network: self.site.world.network.clone(),
                 relay: self.site.world.relay.clone(),
@@ -445,7 +447,7 @@ impl HomeKeeper {
     }
 
     /// Releases a home without sending a message; its new holder sends for it now.
-    async fn leave(&self, id: HomeId, parting: Parting) {
+    async fn leave(&self, id: HomeId, release: Release) {
         let Some(home) = self.homes.remove(id) else { return };
         let streams = &self.transport.streams;
         // A PBX reconnects as soon as its connection ends. If that were refused, it might not try again for a minute.
@@ -453,7 +455,7 @@ impl HomeKeeper {
         home.stop_receiving();
         let left = self.calls.leave(home.clone());
         self.transport.leave(&home);
-        if parting == Parting::Planned {
+        if release == Release::Planned {
             self.transport.connections_closed(&home).await;
         }
         if home.lingers() {
@@ -619,7 +621,7 @@ impl HomeKeeper {
             return;
         }
         for home in self.homes.all() {
-            self.leave(home.id, Parting::Planned).await;
+            self.leave(home.id, Release::Planned).await;
         }
         if !self.site.cluster.cluster().leave().await {
             tracing::info!("nobody heard that this node stops; the others find out by its silence");

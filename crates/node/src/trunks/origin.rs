@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use machine::Instant;
+
 /// An address of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Address {
@@ -28,11 +30,20 @@ pub(super) struct Origin {
     next_source: Address,
     /// Whether a REGISTER from the own address has succeeded.
     has_fallen_back: bool,
+    /// Until when the home's address is not tried, because credentials from there were refused.
+    home_refused_until: Option<Instant>,
 }
 
 impl Origin {
     pub(super) const fn new(contact: Address, has_fallback: bool) -> Origin {
-        Origin { has_fallback, contact, source: contact, next_source: Address::Home, has_fallen_back: false }
+        Origin {
+            has_fallback,
+            contact,
+            source: contact,
+            next_source: Address::Home,
+            has_fallen_back: false,
+            home_refused_until: None,
+        }
     }
 
     pub(super) const fn source(&self) -> Address {
@@ -44,8 +55,21 @@ impl Origin {
         self.has_fallback && self.source == Address::Home
     }
 
-    pub(super) fn begin_attempt(&mut self) {
+    /// Whether the carrier has admitted the own address, and the current attempt comes from the home's.
+    pub(super) fn is_retrying_home(&self) -> bool {
+        self.has_fallen_back && self.can_fall_back()
+    }
+
+    pub(super) fn begin_attempt(&mut self, now: Instant) {
         self.source = std::mem::replace(&mut self.next_source, Address::Home);
+        if self.home_refused_until.is_some_and(|until| now < until) {
+            self.source = Address::Own;
+        }
+    }
+
+    /// The carrier has refused credentials from the home's address. It may count that as a failed login.
+    pub(super) fn credentials_refused(&mut self, now: Instant) {
+        self.home_refused_until = Some(now + RETRY_CREDENTIALS);
     }
 
     /// The current attempt goes on from the own address.
@@ -58,6 +82,8 @@ impl Origin {
     pub(super) fn failed(&mut self) {
         if self.can_fall_back() {
             self.next_source = Address::Own;
+        } else {
+            self.home_refused_until = None;
         }
     }
 
@@ -89,6 +115,8 @@ impl Origin {
 
 /// The time after the first registration from the own address at which the floating one is tried again.
 const RETRY_HOME: Duration = Duration::from_secs(10);
+/// The same after the carrier has refused credentials from there again.
+const RETRY_CREDENTIALS: Duration = Duration::from_secs(3_600);
 /// The time after a success from the floating address at which the Contact follows.
 const MOVE_CONTACT: Duration = Duration::from_secs(1);
 
@@ -99,7 +127,7 @@ mod tests {
     #[test]
     fn the_contact_follows_the_address_that_the_carrier_admits() {
         let mut origin = Origin::new(Address::Home, true);
-        origin.begin_attempt();
+        origin.begin_attempt(Instant::ZERO);
         assert_eq!((origin.source(), origin.contact_to_claim()), (Address::Home, None));
         origin.fall_back();
         assert_eq!(origin.contact_to_claim(), Some(Address::Own));
@@ -107,10 +135,10 @@ mod tests {
         assert_eq!(origin.succeeded(), Some(RETRY_HOME));
 
         // A refresh tries the floating address without giving up the Contact.
-        origin.begin_attempt();
+        origin.begin_attempt(Instant::ZERO);
         assert_eq!((origin.source(), origin.contact_to_claim()), (Address::Home, None));
         assert_eq!(origin.succeeded(), Some(MOVE_CONTACT));
-        origin.begin_attempt();
+        origin.begin_attempt(Instant::ZERO);
         assert_eq!(origin.contact_to_claim(), Some(Address::Home));
         assert!(!origin.can_fall_back());
     }
@@ -119,7 +147,7 @@ mod tests {
     fn refused_attempts_alternate_between_the_addresses() {
         let mut origin = Origin::new(Address::Home, true);
         for expected in [Address::Home, Address::Own, Address::Home] {
-            origin.begin_attempt();
+            origin.begin_attempt(Instant::ZERO);
             assert_eq!(origin.source(), expected);
             origin.failed();
         }

@@ -43,7 +43,9 @@ enum Stage {
 /// The result of an operation.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// The claim is committed, with this Contact.
+    /// The first claim is committed. `has_own`: the node's own address can reach the carrier too.
+    Started { contact: String, address: Address, has_own: bool },
+    /// The claim of another Contact is committed.
     Claimed(String, Address),
     /// The flows to the hosts of the registrar are known.
     Resolved(Vec<Flow>),
@@ -71,8 +73,9 @@ impl Registration {
             } else {
                 Address::Own
             };
+            let has_own = services.contact(&claimed, Address::Own).await.is_some();
             if let Some(contact) = services.claim(&claimed, address).await {
-                return Event::Claimed(contact, address);
+                return Event::Started { contact, address, has_own };
             }
             services.site().sleep(RETRY).await;
             Event::Unclaimed
@@ -122,9 +125,9 @@ impl Registration {
         }
         let services = ops.services().clone();
         match (event, &mut self.session) {
-            (Event::Claimed(contact, address), None) => {
+            (Event::Started { contact, address, has_own }, _) => {
                 self.session =
-                    Some(Box::new(Session::new(&services, self.account.clone(), contact, address)));
+                    Some(Box::new(Session::new(&services, self.account.clone(), contact, address, has_own)));
             }
             (Event::Claimed(contact, address), Some(session)) => session.claimed(contact, address),
             (Event::Resolved(flows), Some(session)) => {

@@ -88,11 +88,13 @@ pub(super) enum Step {
 }
 
 impl Session {
+    /// `has_own`: the node's own address has a socket for the carrier's transport.
     pub(super) fn new(
         services: &Services,
         account: AccountHome,
         contact: String,
         address: Address,
+        has_own: bool,
     ) -> Session {
         let site = services.site();
         let known =
@@ -100,7 +102,6 @@ impl Session {
         // A claim keeps the expiry only of its own Contact.
         let was_accepted = address == Address::Home
             && known.as_ref().is_some_and(|known| known.expires != ClusterTime::default());
-        let has_fallback = !was_accepted && services.home_of(&account, Address::Own).is_some();
         let way = known.as_ref().and_then(|known| Some(&known.way.as_ref()?.0));
         let target =
             way.and_then(|way| account.gateway.targets.iter().position(|target| *target == way.target));
@@ -111,7 +112,7 @@ impl Session {
                 account.gateway.access.expires_max,
                 site.chance.generator(),
             ),
-            origin: Origin::new(address, has_fallback),
+            origin: Origin::new(address, has_own && !was_accepted),
             contact,
             series: site.chance.name(),
             cseq: 0,
@@ -154,7 +155,7 @@ impl Session {
             match self.client.poll_output() {
                 Some(Output::Ask { expires_s, answers }) => {
                     if expires_s > 0 && !answers {
-                        self.origin.begin_attempt();
+                        self.origin.begin_attempt(self.site.now());
                     }
                     self.request = Some(Request { expires_s, answers });
                 }
@@ -201,8 +202,8 @@ impl Session {
             return;
         }
         let has_failed = |failure| services.failed_hosts().has_failed(host, failure, binding.at);
-        let is_suspect =
-            has_failed(HostFailure::Silent) || (now.since(binding.at) >= REJECTED_INTERVAL && has_failed(HostFailure::Rejected));
+        let is_suspect = has_failed(HostFailure::Silent)
+            || (now.since(binding.at) >= REJECTED_INTERVAL && has_failed(HostFailure::Rejected));
         let has_gone_down =
             self.down_since(self.target).is_some_and(|since| binding.down_since != Some(since));
         let next_target = (self.target + 1) % self.account.gateway.targets.len().max(1);
@@ -242,8 +243,8 @@ impl Session {
 
     /// Takes the final response of the pending REGISTER, or its absence.
     pub(super) fn responded(&mut self, services: &Services, response: Option<&OwnedMessage>) {
-        let is_shut_out = response.is_none_or(|response| response.view().status() == Some(403));
-        if is_shut_out && self.may_fall_back() && services.home_of(&self.account, Address::Own).is_some() {
+        let is_refused = response.is_none_or(|response| response.view().status() == Some(403));
+        if is_refused && self.may_fall_back() && services.home_of(&self.account, Address::Own).is_some() {
             self.origin.fall_back();
             return;
         }
@@ -256,7 +257,20 @@ impl Session {
             }
             _ => None,
         };
-        let input = response.map_or(Input::Silent, |response| self.read(response, request.expires_s));
+        let mut input = response.map_or(Input::Silent, |response| self.read(response, request.expires_s));
+        let has_failed = match input {
+            Input::Refused { .. } | Input::Silent => true,
+            Input::Challenged { stale } => request.answers && !stale,
+            _ => false,
+        };
+        // The binding of the own address must not lapse during a backoff.
+        if has_failed && request.expires_s > 0 && self.origin.is_retrying_home() {
+            self.origin.failed();
+            if request.answers {
+                self.origin.credentials_refused(self.site.now());
+            }
+            input = Input::Restart;
+        }
         self.client.handle(self.site.now(), input);
     }
 

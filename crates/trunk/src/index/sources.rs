@@ -227,18 +227,36 @@ impl Sources {
         })
     }
 
-    /// The host names of the gateways at an address; without one, of the trunks with the longest network there.
+    /// The certificate names of the parties that match an address best. No tenant can add a name to another's party: the
+    /// provider's own parties decide, and without one a name counts only if every tenant there has it.
     pub(crate) fn names_at(&self, ip: IpAddr) -> Vec<String> {
-        let has_gateway = self.gateways_at(ip).next().is_some();
         let longest = self.at(ip).map(|(_, length)| length).max();
-        let mut names = BTreeSet::new();
-        for (candidate, length) in self.at(ip) {
-            let counts = if has_gateway { candidate.gateway().is_some() } else { Some(length) == longest };
-            if counts {
-                names.extend(candidate.certificate_names());
-            }
+        let mut by_tenant: BTreeMap<Option<&Name>, BTreeSet<String>> = BTreeMap::new();
+        for (candidate, _) in self.at(ip).filter(|(_, length)| Some(*length) == longest) {
+            let tenant = match candidate {
+                Candidate::Trunk(trunk) => trunk.tenant.as_ref(),
+                Candidate::Gateway(gateway) => gateway.tenant.as_ref(),
+            };
+            by_tenant.entry(tenant).or_default().extend(candidate.certificate_names());
         }
-        names.into_iter().collect()
+        let names = by_tenant.remove(&None).or_else(|| by_tenant.into_values().reduce(|a, b| &a & &b));
+        names.into_iter().flatten().collect()
+    }
+
+    /// The first target that a party at this address has there, over a transport.
+    pub(crate) fn target_at(&self, ip: IpAddr, transport: Transport) -> Option<SocketAddr> {
+        let there = |target: &SipTarget| {
+            target.address().filter(|at| at.ip() == ip && target.transport() == transport)
+        };
+        self.at(ip).find_map(|(candidate, _)| match candidate {
+            Candidate::Gateway(_) => candidate.peers().find_map(there),
+            Candidate::Trunk(trunk) => {
+                trunk.delivery.targets.iter().find_map(|target| match target.plain() {
+                    TargetSpec::Sip(target) => there(target),
+                    _ => None,
+                })
+            }
+        })
     }
 
     /// The length of the longest network with this address that a trunk of a tenant has; 0 without one.

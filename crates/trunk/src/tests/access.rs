@@ -283,6 +283,28 @@ fn a_connection_from_the_address_of_a_gateway_is_its_own_from_any_port() {
 }
 
 #[test]
+fn no_tenant_adds_a_certificate_name_to_the_party_of_another() {
+    let carrier = |text: &str, owner: Option<&str>| {
+        let mut carrier = gateway(text, "sip:10.0.0.5", &[]);
+        carrier.tenant = owner.map(name);
+        carrier.settings.tls.peer_names = vec!["carrier.example".to_owned(), format!("{text}.example")];
+        carrier
+    };
+    let names = |set: Set| set.build().names_at("10.0.0.5".parse().unwrap());
+    let tenants = || Set::new().tenant(tenant("x", "AC1")).tenant(tenant("y", "AC2"));
+    let private = || tenants().gateway(carrier("a", Some("x"))).gateway(carrier("b", Some("y")));
+    assert_eq!(names(private()), ["carrier.example"]);
+    assert_eq!(names(private().gateway(carrier("shared", None))), ["carrier.example", "shared.example"]);
+
+    // A PBX within the network of a gateway has its own names.
+    let mut wide = gateway("g", "sip:edge.example", &[]);
+    wide.settings.access.networks = vec![parse_network("10.0.0.0/24").unwrap()];
+    let mut pbx = with_auth(trunk("a", "10.0.0.5"), ADDRESS);
+    pbx.settings.tls.peer_names = vec!["pbx.example".to_owned()];
+    assert_eq!(names(Set::new().gateway(wide).trunk(pbx)), ["pbx.example"]);
+}
+
+#[test]
 fn the_longest_network_decides() {
     let mut carrier = gateway("g", "sip:192.0.2.1", &[]);
     carrier.settings.access.networks = vec![parse_network("10.0.0.0/24").unwrap()];

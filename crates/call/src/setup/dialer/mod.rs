@@ -41,7 +41,7 @@ use crate::setup::dialer::hunt::Hunt;
 use crate::setup::lookup::Lookup;
 use crate::wire::challenge::AccountAt;
 use crate::wire::context::settings;
-use crate::wire::next_hop::{rings_at, target_address};
+use crate::wire::next_hop::{current_address, rings_at};
 use crate::wire::reject;
 use crate::wire::reject::Answer;
 
@@ -331,7 +331,8 @@ impl Dialer {
             let ring = self.hunt.map_or(ring, |hunt| hunt.limit_ring(cx.now(), ring));
             cx.set_timer(CallTimer::Ring, ring);
         }
-        let fixed = target_address(chosen).map(|address| Hop { transport: chosen.transport, address });
+        let fixed = current_address(&*cx.context().bindings, chosen)
+            .map(|address| Hop { transport: chosen.transport, address });
         // A ringing callee's name may resolve differently by now.
         if let Some(hop) = fixed.or_else(|| rings_at(cx.resources(), rings?, chosen)) {
             return self.hosts_known(cx, media, SmallVec::from_elem(hop, 1), HostFailover::default());
