@@ -1,11 +1,9 @@
 //! The table of the homes' TCP connections.
 
 use imbl::{OrdMap, OrdSet};
-use record::{HomeId, NodeId};
+use record::HomeId;
 
-use super::State;
 use super::digest::Mixer;
-use crate::command::Refused;
 use crate::connections::{Connection, ConnectionUpdate};
 
 /// The connections that each home's holder has last reported.
@@ -27,6 +25,20 @@ impl Connections {
         }
     }
 
+    /// The connections of a home, in order.
+    pub(super) fn of(&self, home: HomeId) -> impl Iterator<Item = Connection> {
+        self.by_home.get(&home).into_iter().flatten().copied()
+    }
+
+    pub(super) fn update(&mut self, update: &ConnectionUpdate) {
+        for connection in &update.closed {
+            self.remove(update.home, *connection);
+        }
+        for connection in &update.opened {
+            self.insert(update.home, *connection);
+        }
+    }
+
     fn remove(&mut self, home: HomeId, connection: Connection) {
         let Some(connections) = self.by_home.get_mut(&home) else { return };
         if connections.remove(&connection).is_some() {
@@ -44,30 +56,6 @@ impl Connections {
         self.by_home
             .into_iter()
             .flat_map(|(home, all)| all.into_iter().map(move |connection| (home, connection)))
-    }
-}
-
-impl State {
-    /// The recorded connections of a home, in order.
-    pub fn connections(&self, home: HomeId) -> impl Iterator<Item = Connection> {
-        self.connections.by_home.get(&home).into_iter().flatten().copied()
-    }
-
-    pub(super) fn update_connections(
-        &mut self,
-        node: NodeId,
-        update: &ConnectionUpdate,
-    ) -> Result<(), Refused> {
-        if !self.version().records_connections() || !self.holds(node, update.home, update.epoch) {
-            return Err(Refused::Stale);
-        }
-        for connection in &update.closed {
-            self.connections.remove(update.home, *connection);
-        }
-        for connection in &update.opened {
-            self.connections.insert(update.home, *connection);
-        }
-        Ok(())
     }
 }
 

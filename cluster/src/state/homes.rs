@@ -18,6 +18,7 @@ use super::placement::{Adopter, Place};
 use super::version::FIRST;
 use super::{Delta, State};
 use crate::command::{Boot, FloatingHome, Held, Refused};
+use crate::connections::{Connection, ConnectionUpdate};
 
 /// A service address that calls belong to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +71,23 @@ impl Home {
 }
 
 impl State {
+    /// The recorded connections of a home, in order.
+    pub fn connections(&self, home: HomeId) -> impl Iterator<Item = Connection> {
+        self.connections.of(home)
+    }
+
+    pub(super) fn update_connections(
+        &mut self,
+        node: NodeId,
+        update: &ConnectionUpdate,
+    ) -> Result<(), Refused> {
+        if !self.version().records_connections() || !self.holds(node, update.home, update.epoch) {
+            return Err(Refused::Stale);
+        }
+        self.connections.update(update);
+        Ok(())
+    }
+
     /// Whether a node holds a home in this epoch.
     pub fn holds(&self, node: NodeId, home: HomeId, epoch: Epoch) -> bool {
         self.roster.homes().get(&home).is_some_and(|state| state.holder == Some(node) && state.epoch == epoch)

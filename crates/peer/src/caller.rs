@@ -276,6 +276,9 @@ impl Caller {
             if message.contact.is_none() {
                 self.session.broke(Violation::Missing { header: "Contact" });
             }
+            if !self.session.tags.contains(&message.to_tag) {
+                self.session.tags.push(message.to_tag.clone());
+            }
             self.progress(now);
             if let Some(rseq) = message.rseq {
                 self.acknowledge_early(now, message, rseq);
@@ -300,7 +303,6 @@ impl Caller {
             return;
         }
         self.session.join(message);
-        self.session.tags.push(message.to_tag.clone());
         let answer = match self.plan.manners.has(Manner::LateOffer) {
             true => self.session.answer_to(message),
             false if message.body.is_empty() => None,

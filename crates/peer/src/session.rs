@@ -111,6 +111,8 @@ pub(crate) struct Session {
     pub(crate) early: Option<Reliable>,
     /// Tags of the far side in early dialogs.
     pub(crate) tags: Vec<String>,
+    /// The far side's tag in the dialog of its last request.
+    last_requester: String,
     /// The CSeq of the last authenticated INVITE.
     proved: Option<u32>,
     /// The nonce and nonce count of the far side's last credentials.
@@ -154,6 +156,7 @@ impl Session {
             agreed: true,
             early: None,
             tags: Vec::new(),
+            last_requester: String::new(),
             proof: None,
             proved: None,
             challenges: 0,
@@ -336,6 +339,11 @@ impl Session {
             return Happened::Nothing;
         }
         self.check_request(request);
+        // Each early dialog has its own numbers.
+        if self.last_requester != request.from_tag && self.tags.contains(&self.last_requester) {
+            self.dialog.cseq_remote = None;
+        }
+        self.last_requester.clone_from(&request.from_tag);
         // RFC 3261 §12.2.2: a lower number is out of order.
         if self.dialog.cseq_remote.is_some_and(|last| request.cseq.0 <= last) {
             self.broke(Violation::CSeqOrder);

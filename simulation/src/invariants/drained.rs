@@ -1,14 +1,14 @@
 //! A drained node gives its homes away (`node drain`): with all nodes up and connected, and another that takes homes,
 //! it keeps none for long.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cluster::State;
 use machine::Instant;
 use node::NodeHandle;
 
-use super::{Invariant, View};
+use super::{Invariant, Sent, View};
 
 /// Checks this for floating homes, while no other fault is active.
 #[derive(Debug, Default)]
@@ -17,6 +17,8 @@ pub struct DrainedIsEmpty {
     since: BTreeMap<u64, Instant>,
     /// When all copies were last at the same place of the log.
     equal: Option<Instant>,
+    /// The nodes that have set up a call over a stream. Their moves may wait for one that rings.
+    with_streams: BTreeSet<u64>,
 }
 
 /// The nodes that are drained and hold floating homes that another node could take.
@@ -33,7 +35,8 @@ impl DrainedIsEmpty {
         self.since.retain(|node, _| laden.contains(node));
         laden.iter().find_map(|node| {
             let since = *self.since.entry(*node).or_insert(at);
-            (at.since(since) > PATIENCE).then(|| format!("node {node} is drained and keeps a home"))
+            let ringing = if self.with_streams.contains(node) { RINGING_MAX } else { Duration::ZERO };
+            (at.since(since) > PATIENCE + ringing).then(|| format!("node {node} is drained and keeps a home"))
         })
     }
 }
@@ -41,6 +44,13 @@ impl DrainedIsEmpty {
 impl Invariant for DrainedIsEmpty {
     fn clause(&self) -> &'static str {
         "a drained node gives its homes away"
+    }
+
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        if sent.line.is_some() && sent.message.is_some_and(|message| message.cseq.1 == "INVITE") {
+            self.with_streams.insert(sent.life.node());
+        }
+        None
     }
 
     fn look(&mut self, view: &View<'_>) -> Option<String> {
@@ -62,6 +72,9 @@ impl Invariant for DrainedIsEmpty {
 
 /// Homes move one by one, each after its pending messages are sent; slow disks and links add to that.
 const PATIENCE: Duration = Duration::from_millis(3_500);
+
+/// The wait for ringing calls that docs/operate/failures.md states.
+const RINGING_MAX: Duration = Duration::from_secs(15);
 
 const LAG_MAX: Duration = Duration::from_millis(100);
 

@@ -1,6 +1,6 @@
 //! I-12: within a leg, CSeq strictly rises over takeovers, and the tags stay what they were (RFC 3261 §12.2.1.1).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -15,6 +15,8 @@ pub struct Sequence {
     legs: BTreeMap<(String, IpAddr), Leg>,
     /// The tags under which a peer has answered INVITEs of one Call-ID, in their order.
     answered: BTreeMap<(String, IpAddr), Vec<String>>,
+    /// Our tags in the early dialogs with a caller, until one of them is confirmed. Each has its own CSeqs.
+    early: BTreeMap<(String, IpAddr), BTreeSet<String>>,
 }
 
 /// The requests that nodes have sent within a leg.
@@ -61,12 +63,32 @@ impl Leg {
 impl Sequence {
     /// Skips calls whose bytes the network corrupted.
     pub fn new(effects: Arc<Effects>) -> Sequence {
-        Sequence { effects, legs: BTreeMap::new(), answered: BTreeMap::new() }
+        Sequence { effects, legs: BTreeMap::new(), answered: BTreeMap::new(), early: BTreeMap::new() }
+    }
+
+    /// Notes our response to an INVITE. The early dialog that a 200 confirms goes on as the leg.
+    fn responds(&mut self, message: &SipText<'_>, status: u16, peer: IpAddr) {
+        let key = (message.call_id.to_owned(), peer);
+        if (101..200).contains(&status) && !self.legs.contains_key(&key) {
+            self.early.entry(key).or_default().insert(message.to_tag.to_owned());
+        } else if status == 200
+            && self.early.remove(&key).is_some()
+            && let Some(leg) = self.legs.remove(&(format!("{}{}", message.call_id, message.to_tag), peer))
+        {
+            self.legs.insert(key, leg);
+        }
     }
 
     /// The key that distinguishes further dialogs with a peer from the first; each has its own CSeqs. A callee has one
     /// for a second fork (`peer::Manner::Fork`), and one if a name resolved to it twice and it answered both times.
     fn dialog<'a>(&self, message: &SipText<'a>, peer: IpAddr) -> &'a str {
+        if self
+            .early
+            .get(&(message.call_id.to_owned(), peer))
+            .is_some_and(|tags| tags.contains(message.from_tag))
+        {
+            return message.from_tag;
+        }
         if let Some((_, place)) = message.to_tag.split_once('.') {
             return place;
         }
@@ -91,6 +113,9 @@ impl Invariant for Sequence {
                 }
             }
             return None;
+        }
+        if let (Start::Response(status), "INVITE") = (message.start, message.cseq.1) {
+            self.responds(&message, status, sent.to.ip());
         }
         let Start::Request(method) = message.start else { return None };
         let number = message.number.filter(|number| !self.effects.is_forged(*number))?;

@@ -79,7 +79,7 @@ fn a_drain_closes_its_connections_before_the_address_leaves() {
 }
 
 #[test]
-fn an_invite_that_meets_the_end_of_its_connection_is_sent_again_once() {
+fn an_invite_that_meets_the_end_of_its_connection_is_sent_again() {
     let ladder = Ladder::new(1, PARTIES);
     let [pbx, carrier] = peers(&ladder);
     let a = carrier.calls(OURS);
@@ -88,14 +88,15 @@ fn an_invite_that_meets_the_end_of_its_connection_is_sent_again_once() {
     ladder.wait(Duration::from_millis(500));
     b.answers(a).hangs_up_on(a);
 
-    // The loss of the copy ends the attempt, long before `timers.no_response`.
+    // The fourth loss ends the attempt, before `timers.no_response`. The PBX has got the INVITE all the same.
     let a = carrier.calls(OURS);
-    pbx.is_called();
-    for _ in 0..2 {
+    let b = pbx.is_called();
+    for _ in 0..4 {
         pbx.disconnects();
-        ladder.wait(Duration::from_millis(500));
+        ladder.wait(Duration::from_millis(200));
     }
     a.within(1).receives(480);
+    b.responds(180).receives("CANCEL");
 }
 
 #[test]
@@ -247,6 +248,22 @@ fn a_pbx_whose_contact_names_a_lost_connection_gets_its_bye_at_its_target() {
     let b = carrier.answers(a);
     ladder.take_over();
     b.hangs_up_on(a);
+}
+
+#[test]
+fn a_caller_behind_nat_that_is_answered_right_after_a_takeover_is_checked_on_its_new_connection() {
+    let ladder = Ladder::new(1, REGISTERING);
+    let pbx = ladder.tcp("192.0.2.1").account("office", "a long secret").answers_by_itself(&[]);
+    let contact = "Contact: <sip:office@10.0.0.9;transport=tcp>";
+    pbx.register(600).with(contact).send().receives(200);
+    let a = pbx.invite(FAR).with(contact).send();
+    let b = ladder.udp("198.51.100.1").is_called().responds(180);
+    a.receives(180);
+    ladder.take_over();
+    b.responds(200).receives("ACK");
+    pbx.register(600).with(contact).send().receives(200);
+    a.within(3).receives(200).receives("OPTIONS").responds(481);
+    b.receives("BYE").responds(200);
 }
 
 #[test]

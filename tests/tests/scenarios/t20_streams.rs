@@ -273,7 +273,8 @@ impl Pair {
         match transport {
             Transport::Tcp => pbx.arg("--tcp"),
             Transport::Tls => {
-                pbx.arg("--tls").arg(authority.file()).arg(authority.issue(&host, &[&address.to_string()]))
+                let certificate = authority.issue(&format!("{host}.pem"), &[&address.to_string()]);
+                pbx.arg("--tls").arg(authority.file()).arg(certificate)
             }
         };
         pbx.args([address.to_string().as_str(), &port.to_string(), "440", &number(index, Side::Pbx)]);

@@ -157,7 +157,7 @@ fn t30_check_warns_of_a_home_without_tls_and_of_a_contact_outside_the_certificat
         let home = format!("[[home]]\nname = 'sip'\naddress = '192.0.2.10/32'\ninterface = 'eth0'\n{home}");
         listen_under_tls(&node, "192.0.2.11:5061", &format!("{tls}{cluster}{home}"));
         let output = node.banyan(["check", "node.toml"]);
-        let text = String::from_utf8_lossy(&output.stderr).into_owned();
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(output.status.success(), "{text}");
         [text.contains("home `sip` has no TLS"), text.contains("does not cover")]
     };
@@ -180,9 +180,11 @@ fn t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface() {
     let file = file.replace("[sip]\n", "[sip]\ntls_name = 'own.example.net'\n");
     node.write_node_file(&format!("{file}{}{interface}", section(&certificate, &authority.file())));
     let servers = [5071, 5072].map(|port| {
-        let mut command = Command::new("openssl");
-        command.args(["s_server", "-quiet", "-accept", &format!("127.0.0.1:{port}"), "-cert"]);
-        Process::start(command.arg(&certificate), &node.dir().join(format!("{port}.log"))).unwrap()
+        // It closes each connection at the end of its input, which a FIFO that it holds open never has.
+        let script = "mkfifo $0; exec openssl s_server -quiet -accept 127.0.0.1:$0 -cert all <>$0";
+        let mut command = Command::new("sh");
+        command.args(["-c", script, &port.to_string()]).current_dir(node.dir());
+        Process::start(&mut command, &node.dir().join(format!("{port}.log"))).unwrap()
     });
     node.start();
     node.apply(

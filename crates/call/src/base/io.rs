@@ -81,6 +81,8 @@ pub enum Input {
     Unreachable(Flow),
     /// The peer or the network has closed the connection of this flow. Messages in either direction may be lost.
     Disconnected(Flow),
+    /// An initial INVITE was lost with several connections along this flow. Its peer may have received it.
+    InviteLost(Flow),
     /// The answer to `Output::Locate`; empty if the name leads nowhere.
     Located(Vec<Hop>),
     /// The results of the lookups that were pending at the call's arrival.

@@ -87,6 +87,27 @@ impl Call {
         }
     }
 
+    /// Fails the attempt whose INVITE is lost. Its transaction goes on, so that a late response gets CANCEL or BYE.
+    pub(super) fn invite_lost(&mut self, lost: Flow) {
+        let unanswered =
+            self.dialer.as_ref().filter(|dialer| !dialer.has_response()).and_then(|dialer| dialer.invite());
+        if unanswered.is_some_and(|invite| invite.flow().has_same_ends(lost)) {
+            self.attempt_failed(503, None);
+        } else {
+            self.unreachable(lost);
+        }
+    }
+
+    /// The 200 to a registered caller goes where its leg has moved.
+    pub(super) fn follow_caller(&mut self) {
+        if let Some(invitation) = &mut self.invitation
+            && let Some(flow) = self.dialogs.flow_mut(Side::Ingress)
+            && flow.connection == Flow::CAME
+        {
+            *invitation.flow_mut() = *flow;
+        }
+    }
+
     /// Whether the peer of a side was on a lost connection, or may have been.
     fn has_lost(&mut self, side: Side, lost: Flow) -> bool {
         let Some(known) = self.flow_mut(side).copied() else { return false };
@@ -140,6 +161,11 @@ impl Call {
                 Next::AwaitDialog | Next::AwaitResponse(_) => AFTER_ANSWER,
             };
             self.dialogs.check_peer(&self.cx, Side::Ingress, delay);
+            self.dialogs.follow_bindings(
+                &mut self.cx,
+                &mut self.media,
+                Sides { ingress: true, egress: false },
+            );
             return None;
         }
         if self.cx.has_ended() || self.invitation.as_ref()?.is_cancelled() {

@@ -140,6 +140,7 @@ impl Call {
             return false;
         }
         self.dialogs.follow_bindings(&mut self.cx, &mut self.media, Sides::default());
+        self.follow_caller();
         true
     }
 
@@ -159,6 +160,7 @@ impl Call {
             Input::Applied(outcome) => self.applied(outcome),
             Input::Unreachable(flow) => self.unreachable(flow),
             Input::Disconnected(flow) => self.disconnected(flow),
+            Input::InviteLost(flow) => self.invite_lost(flow),
             Input::Located(hops) => self.dial(|dialer, cx, media| dialer.located(cx, media, hops)),
             Input::PeerLocated(name, hops) => {
                 dialogs.peer_located(cx, &name, &hops);

@@ -117,8 +117,6 @@ pub static PLANTS: &[Plant] = &[
         .within("--busy --manner slow"),
     plant("left-unasked", "a successor does not ask a peer whether it is still there", "I-8")
         .within("--busy"),
-    plant("broken-connection-unnoticed", "a call does not check a peer whose connection has ended", "I-44"),
-    plant("connections-left-half-open", "a successor does not reset the former holder's connections", "I-44"),
     plant("branch-drawn-anew", "a successor's copy of the INVITE has another branch", "I-41"),
     plant("answer-not-repeated", "a successor does not repeat the 200 that has no ACK", "I-8")
         .within("--only crash --busy"),

@@ -3,9 +3,8 @@
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
-use call::{Context, Flow, Input, route};
-use machine::museum::planted;
-use sip::{Framing, Message, ParseError};
+use call::{CallId, Context, Flow, Input, route};
+use sip::{Framing, Message, Method, ParseError};
 use transport::{ClientCertificate, ClosedBy, Peer, Sink, Standing};
 
 use crate::calls::actor::call::Msg;
@@ -115,12 +114,13 @@ impl Sink for StreamSink {
             note_message(&switch, flow, message);
         }
         for request in switch.transport.resend_requests(flow) {
-            switch.unreachable(flow, request);
+            if let Some(call) = sender_of_invite(&request).filter(|call| switch.calls.has(*call)) {
+                switch.calls.tell(call, Msg::input(Input::InviteLost(flow)));
+            } else {
+                switch.unreachable(flow, request);
+            }
         }
         let calls = lock(&switch.connection_calls).remove(peer.connection);
-        if planted("broken-connection-unnoticed") {
-            return;
-        }
         for call in calls {
             switch.calls.tell(call, Msg::input(Input::Disconnected(flow)));
         }
@@ -137,4 +137,12 @@ fn note_message(switch: &Switch, flow: Flow, bytes: &[u8]) {
     if let Some(call) = call.filter(|call| switch.calls.has(*call)) {
         lock(&switch.connection_calls).insert(flow, call, |call| switch.calls.has(call));
     }
+}
+
+/// The call that has sent a request, if that is an INVITE outside a dialog.
+fn sender_of_invite(request: &[u8]) -> Option<CallId> {
+    let request = Message::parse(request, Framing::Stream).ok()?;
+    let is_initial =
+        request.method() == Some(Method::Invite) && request.to_tag().is_ok_and(|tag| tag.is_none());
+    is_initial.then(|| sender_of(&request))?
 }

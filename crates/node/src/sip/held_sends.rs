@@ -71,9 +71,10 @@ impl HeldSends {
         self.waiting.push(message);
     }
 
-    /// The peer of a dialog has sent a request along `flow`. The waiting requests of that dialog follow it.
-    pub(crate) fn follow(&mut self, call_id: &[u8], flow: Flow) {
-        if !self.waiting.is_empty() && self.newest.len() < WAITING_MAX {
+    /// The peer of a dialog has sent a request along `flow`. The waiting requests of that dialog follow it. Without
+    /// a lease, so do those that its call writes before it has read this one.
+    pub(crate) fn follow(&mut self, call_id: &[u8], flow: Flow, has_lease: bool) {
+        if (!has_lease || !self.waiting.is_empty()) && self.newest.len() < WAITING_MAX {
             self.newest.insert(call_id.to_vec(), flow);
         }
     }
@@ -92,7 +93,7 @@ impl HeldSends {
     /// Takes the messages whose local address may send now.
     pub(crate) fn take(&mut self, may_send: impl Fn(SocketAddr) -> bool) -> Vec<HeldMessage> {
         if self.waiting.is_empty() {
-            self.newest.clear();
+            self.newest.retain(|_, flow| !may_send(flow.local));
             return Vec::new();
         }
         let is_free = |HeldMessage { flow, .. }: &HeldMessage| {
@@ -205,7 +206,7 @@ mod tests {
             To: <sip:c@d>;tag=2\r\nCall-ID: x\r\nCSeq: 1 BYE\r\nContent-Length: 0\r\n\r\n";
         for (call_id, local, expected) in [("x", HERE, 9), ("y", HERE, 0), ("x", THERE, 0)] {
             let mut sends = held(&[(HERE, bye)]);
-            sends.follow(call_id.as_bytes(), Flow { connection: 9, ..flow(local) });
+            sends.follow(call_id.as_bytes(), Flow { connection: 9, ..flow(local) }, true);
             assert_eq!(sends.take(|_| true)[0].flow.connection, expected);
         }
     }

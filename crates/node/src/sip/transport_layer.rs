@@ -174,7 +174,7 @@ impl TransportLayer {
         route::response(message).or_else(|| route::client_request(&self.site.secret, message))
     }
 
-    /// Sends the unanswered requests of a lost connection on another. Returns those that were sent twice already.
+    /// Sends the unanswered requests of a lost connection on another. Returns those that were lost too often.
     pub(crate) fn resend_requests(&self, lost: Flow) -> Vec<Bytes> {
         let mut failed = Vec::new();
         let requests = lock(&self.unanswered).connection_lost(self.site.now(), lost.connection);
@@ -183,8 +183,8 @@ impl TransportLayer {
         let flow = if is_registered { Flow { connection: Flow::CAME, ..lost } } else { lost };
         for request in requests {
             match request {
-                Lost::Once(bytes) => self.send(flow, bytes),
-                Lost::Twice(bytes) => failed.push(bytes),
+                Lost::Resend(bytes) => self.send(flow, bytes),
+                Lost::GivenUp(bytes) => failed.push(bytes),
             }
         }
         failed
@@ -197,7 +197,7 @@ impl TransportLayer {
             return;
         }
         let call_id = request.call_id().unwrap_or_default();
-        lock(&self.held).follow(call_id, flow);
+        lock(&self.held).follow(call_id, flow, self.lease.may_send_from(flow.local));
         let may_move = |old: Flow| {
             // Only the call knows whether an inbound TLS connection may replace one that we have opened.
             let is_allowed = flow.transport == Transport::Tcp || self.streams.is_inbound(old.connection);

@@ -1,7 +1,7 @@
 //! The requests that were written to a connection and have no response yet.
 //!
 //! No timer retransmits a request over a stream (RFC 3261 §17.1.1.2, §17.1.2.2), so one that is lost with its connection is
-//! sent once more on another. It keeps its branch: a peer that did receive it takes the copy for a retransmission.
+//! sent again on another. It keeps its branch: a peer that did receive it takes the copy for a retransmission.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,17 +37,17 @@ struct Request {
     number: u64,
     /// The time after which a copy is of no use.
     expires: Instant,
-    /// Whether it has been sent again.
-    is_copy: bool,
+    /// The number of connections that it was lost with.
+    losses: u8,
 }
 
 /// A request whose connection is lost.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Lost {
     /// It is to be sent again.
-    Once(Bytes),
-    /// Its copy is lost too, so the peer counts as unreachable.
-    Twice(Bytes),
+    Resend(Bytes),
+    /// It was lost too often, so the peer counts as unreachable. It may have received it, though.
+    GivenUp(Bytes),
 }
 
 impl Unanswered {
@@ -66,7 +66,7 @@ impl Unanswered {
             Some(_) => false,
         };
         let Some(key) = Key::of(sender, request) else { return };
-        let is_copy = self.take(&key).is_some_and(|earlier| earlier.is_copy);
+        let losses = self.take(&key).map_or(0, |earlier| earlier.losses);
         self.written += 1;
         self.by_connection.insert((flow.connection, self.written), key.clone());
         let request = Request {
@@ -75,7 +75,7 @@ impl Unanswered {
             call_id: request.call_id().unwrap_or_default().to_vec(),
             number: self.written,
             expires: now + if is_initial_invite { INVITE_RESEND_MAX } else { timeout },
-            is_copy,
+            losses,
         };
         self.requests.insert(key, request);
     }
@@ -101,8 +101,8 @@ impl Unanswered {
                 continue;
             }
             let bytes = request.bytes.clone();
-            lost.push(if request.is_copy { Lost::Twice(bytes) } else { Lost::Once(bytes) });
-            request.is_copy = true;
+            lost.push(if request.losses < RESENDS_MAX { Lost::Resend(bytes) } else { Lost::GivenUp(bytes) });
+            request.losses = request.losses.saturating_add(1);
         }
         lost
     }
@@ -152,6 +152,7 @@ impl Key {
     }
 }
 
+const RESENDS_MAX: u8 = 3;
 /// After this time a call may have turned to its next target, and a copy of its INVITE would make the first one ring.
 const INVITE_RESEND_MAX: Duration = Duration::from_secs(3);
 
@@ -187,16 +188,20 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_sent_again_once_and_in_order() {
+    fn a_request_is_sent_again_three_times_and_in_order() {
         let (info, bye) = (request("INFO", "z", ";tag=2"), request("BYE", "a", ";tag=2"));
         let mut table = Unanswered::default();
         write(&mut table, 1, &info);
         write(&mut table, 1, &request("ACK", "b", ";tag=2"));
         write(&mut table, 1, &bye);
-        assert_eq!(table.connection_lost(at(1), 1), [Lost::Once(info), Lost::Once(bye.clone())]);
+        assert_eq!(table.connection_lost(at(1), 1), [Lost::Resend(info), Lost::Resend(bye.clone())]);
         assert_eq!(table.connection_lost(at(1), 1), []);
-        write(&mut table, 2, &bye);
-        assert_eq!(table.connection_lost(at(2), 2), [Lost::Twice(bye)]);
+        for connection in [2, 3] {
+            write(&mut table, connection, &bye);
+            assert_eq!(table.connection_lost(at(2), connection), [Lost::Resend(bye.clone())]);
+        }
+        write(&mut table, 4, &bye);
+        assert_eq!(table.connection_lost(at(2), 4), [Lost::GivenUp(bye)]);
         table.expire(at(32));
         assert!(table.is_empty());
     }
@@ -208,7 +213,7 @@ mod tests {
         write(&mut table, 1, &invite);
         write(&mut table, 1, &cancel);
         table.remove(CALL, &Message::parse(&invite, Framing::Stream).unwrap());
-        assert_eq!(table.connection_lost(at(1), 1), [Lost::Once(cancel)]);
+        assert_eq!(table.connection_lost(at(1), 1), [Lost::Resend(cancel)]);
     }
 
     #[test]
@@ -217,7 +222,7 @@ mod tests {
         let mut table = Unanswered::default();
         write(&mut table, 1, &request("INVITE", "a", ""));
         write(&mut table, 1, &reinvite);
-        assert_eq!(table.connection_lost(at(20), 1), [Lost::Once(reinvite)]);
+        assert_eq!(table.connection_lost(at(20), 1), [Lost::Resend(reinvite)]);
     }
 
     #[test]

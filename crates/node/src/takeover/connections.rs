@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use cluster::{Command, Connection, ConnectionUpdate, Outcome, Refused};
 use env::LostConnection;
-use machine::museum::planted;
 use transport::Streams;
 
 use crate::site::Site;
@@ -41,7 +40,7 @@ impl HomeConnections {
     }
 
     async fn reset(&self, inherited: &BTreeSet<Connection>) {
-        if inherited.is_empty() || planted("connections-left-half-open") {
+        if inherited.is_empty() {
             return;
         }
         for pause in RESET_PAUSES {
