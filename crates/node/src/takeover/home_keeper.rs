@@ -172,7 +172,11 @@ impl HomeKeeper {
     pub(crate) fn waits_for_ringing(&self, id: HomeId) -> bool {
         let is_exhausted = self.site.metrics.supplies.out().is_some() || !self.site.readiness.is_writable();
         let Some(home) = self.homes.get(id) else { return false };
-        if is_exhausted || self.site.now() >= self.limit_ringing_wait(RINGING_MAX) {
+        // A node that refuses new calls must not keep the address.
+        if is_exhausted
+            || self.site.readiness.is_draining()
+            || self.site.now() >= self.limit_ringing_wait(RINGING_MAX)
+        {
             return false;
         }
         let connections = lock(&self.switch.connection_calls);
