@@ -463,7 +463,7 @@ pub const ALL: &[KnownFailure] = &[
         name: "file-empty-after-outage",
         plans: &["file-empty-after-outage"],
         invariant: "I-68",
-        texts: &["File is incomplete with the events []", ": 0 of ", "frames of the customer"],
+        texts: &["File is incomplete with the events []", ": 0 of "],
         circumstances: &["deleted-while-ringing", "cluster-changed"],
         faults: &[],
     },

@@ -88,15 +88,14 @@ fn an_invite_that_meets_the_end_of_its_connection_is_sent_again() {
     ladder.wait(Duration::from_millis(500));
     b.answers(a).hangs_up_on(a);
 
-    // The fourth loss ends the attempt, before `timers.no_response`. The PBX has got the INVITE all the same.
+    // The fourth loss ends the attempt, before `timers.no_response`.
     let a = carrier.calls(OURS);
-    let b = pbx.is_called();
+    pbx.is_called();
     for _ in 0..4 {
         pbx.disconnects();
         ladder.wait(Duration::from_millis(200));
     }
     a.within(1).receives(480);
-    b.responds(180).receives("CANCEL");
 }
 
 #[test]

@@ -105,6 +105,17 @@ impl Site {
 
     /// Sets up these calls of each PBX. Returns the node that carries them.
     fn place_calls(&mut self, calls: &[(Side, Side)], asked: u8) -> u8 {
+        // New calls reach this PBX only over the connection of its registration (docs/operate/failures.md).
+        for pair in self
+            .pairs
+            .iter()
+            .filter(|pair| (pair.transport, pair.access) == (Transport::Tls, Access::Registered))
+        {
+            wait::until("the PBX has registered again", || {
+                let output = pair.pbx.words();
+                output.rfind("registered 200") > output.rfind("connection closed")
+            });
+        }
         for (caller, ended_by) in calls {
             for pair in &mut self.pairs {
                 pair.dial(*caller);

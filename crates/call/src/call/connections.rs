@@ -89,8 +89,11 @@ impl Call {
 
     /// Fails the attempt whose INVITE is lost. Its transaction goes on, so that a late response gets CANCEL or BYE.
     pub(super) fn invite_lost(&mut self, lost: Flow) {
-        let unanswered =
-            self.dialer.as_ref().filter(|dialer| !dialer.has_response()).and_then(|dialer| dialer.invite());
+        let unanswered = self
+            .dialer
+            .as_ref()
+            .filter(|dialer| !dialer.has_response() && !dialer.is_outgrown())
+            .and_then(|dialer| dialer.invite());
         if unanswered.is_some_and(|invite| invite.flow().has_same_ends(lost)) {
             self.attempt_failed(503, None);
         } else {

@@ -148,11 +148,12 @@ fn a_large_invite_goes_by_tcp_where_the_target_takes_it() {
     let plain = "sip:198.51.100.1:5060";
     assert_eq!(by(&asked("", plain).1), "UDP");
     assert_eq!(by(&asked(&large, "sip:198.51.100.1:5060;transport=udp").1), "UDP");
-    for is_refused in [true, false] {
+    let tcp = call::Flow { transport: Transport::Tcp, ..flow(CALLEE) };
+    for failure in [Some(Input::Unreachable(tcp)), Some(Input::InviteLost(tcp)), None] {
         let (mut w, first) = asked(&large, plain);
         assert_eq!(by(&first), "TCP");
-        if is_refused {
-            w.input(Input::Unreachable(call::Flow { transport: Transport::Tcp, ..flow(CALLEE) }));
+        if let Some(failure) = failure {
+            w.input(failure);
         } else {
             w.after(Duration::from_secs(1));
         }
@@ -166,6 +167,21 @@ fn a_large_invite_goes_by_tcp_where_the_target_takes_it() {
         w.expect(CALLEE, "ACK");
         w.expect(CALLER, "SIP/2.0 200");
     }
+}
+
+#[test]
+fn an_invite_that_was_given_up_with_its_connections_is_cancelled_if_it_rings() {
+    let mut w = World::with_tcp(&invite(OFFER, ""), |_, gateway| {
+        gateway.targets = vec![SipTarget::parse("sip:198.51.100.1:5060;transport=tcp").unwrap()];
+    });
+    w.commit();
+    w.expect(CALLER, "SIP/2.0 100");
+    let sent = w.expect(CALLEE, "INVITE");
+    w.input(Input::InviteLost(call::Flow { transport: Transport::Tcp, ..flow(CALLEE) }));
+    w.commit_all();
+    assert!(w.take("CANCEL").is_empty(), "RFC 3261 §9.1: not before a provisional response");
+    w.receive(CALLEE, &response(&sent, "180 Ringing", "x1", CONTACT, ""));
+    assert_eq!(w.take("CANCEL").len(), 1);
 }
 
 #[test]

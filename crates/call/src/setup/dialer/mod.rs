@@ -476,6 +476,11 @@ impl Dialer {
         self.try_host(cx, media, hops)
     }
 
+    /// Whether the INVITE went over TCP only for its size. Its copy over UDP has the same branch.
+    pub fn is_outgrown(&self) -> bool {
+        self.attempt.as_ref().is_some_and(Try::is_outgrown)
+    }
+
     /// The attempt's response timer has expired.
     pub fn unanswered(&mut self, cx: &mut Scope, media: &mut Media) -> Option<Dialled> {
         let is_outgrown = self.attempt.as_ref().is_some_and(|it| it.is_outgrown() && !it.has_response);
