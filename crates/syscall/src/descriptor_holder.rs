@@ -11,11 +11,11 @@ use std::ptr;
 pub struct LastExchange {
     /// The bytes to write to `requests`.
     pub request: Vec<u8>,
-    /// A pipe to another process.
+    /// A pipe to another process. It ends only after the other descriptors are closed.
     pub requests: OwnedFd,
     /// A pipe from that process. A NUL byte, its end or a second of silence ends the exchange.
     pub replies: OwnedFd,
-    /// The descriptor that is closed after all others.
+    /// A further descriptor that stays open as long as that pipe.
     pub closed_last: BorrowedFd<'static>,
 }
 
@@ -104,11 +104,13 @@ extern "C" fn hold(task: *mut c_void) -> c_int {
             break;
         }
     }
-    let last = closed_last.as_raw_fd();
-    // SAFETY: the owners of these descriptors have ended with the parent. If the calls fail, the exit closes them.
-    unsafe {
-        libc::syscall(libc::SYS_close_range, last + 1, c_int::MAX, 0);
-        libc::syscall(libc::SYS_close_range, 0, last - 1, 0);
+    let kept = [closed_last.as_raw_fd(), requests.as_raw_fd()];
+    let (low, high) = (kept[0].min(kept[1]), kept[0].max(kept[1]));
+    for (first, last) in [(high + 1, c_int::MAX), (low + 1, high - 1), (0, low - 1)] {
+        if first <= last {
+            // SAFETY: the owners of these descriptors have ended with the parent. If the call fails, the exit closes them.
+            unsafe { libc::syscall(libc::SYS_close_range, first, last, 0) };
+        }
     }
     0
 }

@@ -96,9 +96,17 @@ impl Hosts {
 
     /// SIGKILL.
     pub fn kill(&mut self, node: u8) {
-        if let Some(mut process) = self.slot(node).take() {
-            process.kill();
-        }
+        let Some(mut process) = self.slot(node).take() else { return };
+        let server = process.id();
+        let children =
+            fs::read_to_string(format!("/proc/{server}/task/{server}/children")).unwrap_or_default();
+        process.kill();
+        // The server's sockets end with the child that shares them.
+        let holds_sockets = |pid: &str| {
+            let status = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+            status.split_once("(banyan-sockets) ").is_some_and(|(_, state)| !state.starts_with(['Z', 'X']))
+        };
+        wait::until("its sockets are closed", || !children.split_whitespace().any(holds_sockets));
     }
 
     /// Sends SIGTERM to a node, and waits for its end.
