@@ -210,10 +210,10 @@ mod timed {
                 hosts.metric(node, "banyan_media_kernel_rules").and_then(|it| it.parse().ok()) < Some(10)
             });
             let (first, began) = (calls.round(), wait::now());
-            hosts.signal(node, signal);
             if signal == Signal::KILL {
                 hosts.kill(node);
             } else {
+                hosts.signal(node, signal);
                 calls.talk_while(|| began.elapsed() < lease + Duration::from_millis(5));
                 assert_eq!(
                     calls.arrived_since(first)[..3],
