@@ -60,7 +60,7 @@ impl Identity {
     }
 
     pub fn account(&self, at: &AccountAt) -> Option<&Account> {
-        let accounts = &self.resources().gateways.get(&at.gateway)?.accounts;
+        let accounts = &self.gateway(&at.gateway)?.accounts;
         let registered = at.registered.as_ref();
         let led = accounts.iter().find(|account| registered.is_some_and(|user| *user == account.username));
         led.or(accounts.first())

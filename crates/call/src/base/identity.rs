@@ -11,7 +11,7 @@ use machine::museum::planted;
 use sip::{Message, Method, Uri};
 use transaction::Times;
 use trunk::settings::{Nat, Refresh, Reinvite, SessionTimer, Settings};
-use trunk::{Caller, Hop, Name, Party, Quirk, Resources, Target, Transport};
+use trunk::{Caller, Gateway, Hop, Name, Party, PartyResource, Quirk, Resources, Target, Transport, Trunk};
 
 use crate::base::credentials::Vouched;
 use crate::base::sides::Sides;
@@ -27,6 +27,8 @@ use crate::wire::route::{Branch, Tag};
 pub(crate) struct Identity {
     id: CallId,
     context: Arc<Context>,
+    /// The trunks and gateways of the legs that are older than the resources in `context`.
+    retained: Option<Box<Sides<Option<PartyResource>>>>,
     /// Drawn by the node that admitted it: everything random in the call follows from it.
     seed: u64,
     /// The calling party.
@@ -71,6 +73,7 @@ impl Identity {
         Identity {
             id,
             context,
+            retained: None,
             seed,
             party,
             callee,
@@ -124,8 +127,66 @@ impl Identity {
         &self.context
     }
 
+    /// The resources by which new legs are planned.
     pub fn resources(&self) -> &Resources {
         &self.context.resources
+    }
+
+    /// Plans further legs by these resources. The present legs keep the settings that they have.
+    pub fn update_resources(&mut self, resources: Arc<Resources>) {
+        if resources.version <= self.context.resources.version {
+            return;
+        }
+        for side in Side::BOTH {
+            if self.retained(side).is_none() {
+                let resource =
+                    self.party_of(side).and_then(|party| PartyResource::find(self.resources(), party));
+                self.retain(side, resource);
+            }
+        }
+        self.context = Arc::new(Context { resources, ..Context::clone(&self.context) });
+    }
+
+    fn retained(&self, side: Side) -> Option<&PartyResource> {
+        self.retained.as_ref()?.of(side).as_ref()
+    }
+
+    fn retain(&mut self, side: Side, resource: Option<PartyResource>) {
+        if resource.is_some() {
+            *self.retained.get_or_insert_default().of_mut(side) = resource;
+        }
+    }
+
+    /// Another leg takes a side, and has the present settings of its party.
+    fn release_retained(&mut self, side: Side) -> Option<PartyResource> {
+        self.retained.as_mut()?.of_mut(side).take()
+    }
+
+    /// The settings of a party: those of its leg, if it has one.
+    pub fn settings_of(&self, party: &Party) -> Option<&Settings> {
+        let mut retained = Side::BOTH.into_iter().filter_map(|side| self.retained(side));
+        match retained.find(|resource| resource.is_of(party)) {
+            Some(resource) => Some(resource.settings()),
+            None => settings(self.resources(), party),
+        }
+    }
+
+    /// A trunk, as its leg has it or else as it is now.
+    pub fn trunk(&self, name: &Name) -> Option<&Trunk> {
+        let retained = Side::BOTH.into_iter().find_map(|side| match self.retained(side)? {
+            PartyResource::Trunk(trunk) if trunk.name == *name => Some(trunk),
+            _ => None,
+        });
+        retained.or_else(|| self.resources().trunks.get(name)).map(Arc::as_ref)
+    }
+
+    /// A gateway, as its leg has it or else as it is now.
+    pub fn gateway(&self, name: &Name) -> Option<&Gateway> {
+        let retained = Side::BOTH.into_iter().find_map(|side| match self.retained(side)? {
+            PartyResource::Gateway(gateway) if gateway.name == *name => Some(gateway),
+            _ => None,
+        });
+        retained.or_else(|| self.resources().gateways.get(name)).map(Arc::as_ref)
     }
 
     pub fn secret(&self) -> &Secret {
@@ -140,7 +201,7 @@ impl Identity {
     /// The tenant of the calling trunk, or else of the called one.
     pub fn tenant(&self) -> Option<&Name> {
         let trunk = self.party.trunk().or_else(|| self.callee.as_ref()?.trunk())?;
-        self.resources().trunks.get(trunk)?.tenant.as_ref()
+        self.trunk(trunk)?.tenant.as_ref()
     }
 
     /// The port ranges of the parties that the call was set up between.
@@ -154,7 +215,9 @@ impl Identity {
     }
 
     pub fn begin_attempt(&mut self, number: u16, target: &Target) {
-        (self.attempts, self.callee) = (number + 1, Some(target.party.clone()));
+        self.attempts = number + 1;
+        self.callee = Some(target.party.clone());
+        self.release_retained(Side::Egress);
         self.is_forwarded_outside = target.forwarded.is_some() && target.party.trunk().is_none();
         self.note_forwarders(target);
     }
@@ -174,9 +237,7 @@ impl Identity {
             .into_iter()
             .chain(placing)
             .chain(&self.recording_forwarders);
-        names
-            .filter_map(|name| Some(&**resources.trunks.get(name)?))
-            .filter(|trunk| trunk.recording.is_required())
+        names.filter_map(|name| self.trunk(name)).filter(|trunk| trunk.recording.is_required())
     }
 
     pub const fn is_forwarded_outside(&self) -> bool {
@@ -195,6 +256,7 @@ impl Identity {
     /// The application has the call, and no callee is being tried.
     pub fn forget_callee(&mut self) {
         self.callee = None;
+        self.release_retained(Side::Egress);
     }
 
     pub const fn is_emergency(&self) -> bool {
@@ -243,8 +305,10 @@ impl Identity {
     /// Runs `work` as if this leg had the side already.
     pub fn assuming<T>(&mut self, side: Side, added: AddedLeg, work: impl FnOnce(&Identity) -> T) -> T {
         let before = self.added.of_mut(side).replace(Box::new(added));
+        let retained = self.release_retained(side);
         let result = work(self);
         *self.added.of_mut(side) = before;
+        self.retain(side, retained);
         result
     }
 
@@ -268,6 +332,7 @@ impl Identity {
             *self.numbers.of_mut(side) = Box::default();
         }
         *self.added.of_mut(side) = Some(Box::new(added));
+        self.release_retained(side);
     }
 
     /// The number of the party of a side; empty if it is not known.
@@ -301,9 +366,12 @@ impl Identity {
         }
     }
 
-    /// The settings of the party of a side; absent if it was deleted meanwhile.
+    /// The settings of the party of a side.
     pub fn settings(&self, side: Side) -> Option<&Settings> {
-        settings(&self.context.resources, self.party_of(side)?)
+        match self.retained(side) {
+            Some(resource) => Some(resource.settings()),
+            None => settings(&self.context.resources, self.party_of(side)?),
+        }
     }
 
     /// The settings whose `media.codecs` limit what a side's peer may offer. An emergency call has no such limit (I-27).
@@ -443,7 +511,7 @@ impl Identity {
 
     /// The source of a side's messages, with the NAT setting of its party.
     pub fn source(&self, side: Side, flow: Flow) -> Heard {
-        Heard::of(&self.context, self.party_of(side), flow)
+        Heard::with(self.settings(side), flow)
     }
 
     /// Whether to send an INVITE over TCP to avoid UDP fragmentation (RFC 3261 §18.1.1). Never for a target that names
@@ -480,7 +548,7 @@ impl Identity {
         let resources = &self.context.resources;
         let wants = |party| {
             Quirk::SlowFax.is_of(party, resources)
-                || settings(resources, party).is_some_and(|it| it.media.t38_9600)
+                || self.settings_of(party).is_some_and(|settings| settings.media.t38_9600)
         };
         self.parties().any(wants)
     }
@@ -489,7 +557,7 @@ impl Identity {
     /// gateway's setting applies only to calls without a trunk.
     pub fn silence(&self) -> Option<Duration> {
         let parties = || self.parties();
-        let of = |party| settings(&self.context.resources, party).map(|settings| settings.media.silence);
+        let of = |party| self.settings_of(party).map(|settings| settings.media.silence);
         let has_trunk = parties().any(|party| party.trunk().is_some());
         let counting = parties().filter(|party| !has_trunk || party.trunk().is_some());
         counting.filter_map(of).filter(|silence| !silence.is_zero()).min()

@@ -14,6 +14,8 @@ use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, WallTime};
 use record::{CallCommand, CallId, End, HangupBy, LegQuality, Outcome, Refuse, Side};
+use sip::Method;
+use trunk::Resources;
 
 use crate::base::hangup::Hangup;
 use crate::base::identity::Identity;
@@ -131,6 +133,24 @@ impl Call {
     /// The call's id.
     pub fn id(&self) -> CallId {
         self.cx.id()
+    }
+
+    /// Whether the next input or timer may lead to a new leg, so that the call needs the present resources.
+    pub fn plans_legs(&self, input: Option<&Input>) -> bool {
+        let may_transfer = match input {
+            Some(Input::Control(_)) => true,
+            Some(Input::Received { message, .. }) => {
+                self.transfers.is_some()
+                    || matches!(message.view().method(), Some(Method::Refer | Method::Invite))
+            }
+            _ => false,
+        };
+        may_transfer || self.dialer.is_some() || self.application.is_some()
+    }
+
+    /// Gives the call the resources by which it plans further legs.
+    pub fn update_resources(&mut self, resources: Arc<Resources>) {
+        self.cx.update_resources(resources);
     }
 
     /// Begins the handling of an input or timer. Gives whether the call still exists.

@@ -127,9 +127,7 @@ impl Call {
 
     /// Begins the current attempt of a record again, under its own number. `rings` is an early dialog of it.
     fn resume_attempt(&mut self, record: &CallRecord, rings: Option<&DialogState>) {
-        let Some((dialer, tried)) = self.dialer.as_mut().zip(record.attempts.last()) else { return };
-        let dialled = dialer.begin(&mut self.cx, &mut self.media, (record.attempt, tried.target), rings);
-        self.go_on(dialled, None);
+        self.dial(|dialer, cx, media| dialer.resume(cx, media, record, rings));
     }
 
     fn restore_answered(

@@ -103,7 +103,7 @@ impl Call {
     }
 
     fn start_attempt(&mut self, target: u16) {
-        self.dial(|dialer, cx, media| dialer.begin(cx, media, (cx.attempts(), target), None));
+        self.dial(|dialer, cx, media| dialer.start(cx, media, target));
     }
 
     /// Takes a step with the dialer, and acts on its result.

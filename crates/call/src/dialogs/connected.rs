@@ -72,7 +72,7 @@ fn asserted(identity: &Identity, message: &Message<'_>, from: Side) -> Option<Ca
     let number = policy.number(&named(&address)).into_owned();
     let own = identity.resources().number(&number).map(|it| it.as_called(&number).to_string());
     let number = Some(own.unwrap_or(number)).filter(|it| !it.is_empty())?;
-    let trunk = identity.party_of(from).and_then(|it| identity.resources().trunks.get(it.trunk()?));
+    let trunk = identity.party_of(from).and_then(|it| identity.trunk(it.trunk()?));
     if trunk.is_some_and(|trunk| !may_assert(identity, trunk, &number, from.other())) {
         return None;
     }

@@ -26,7 +26,7 @@ use crate::dialogs::Dialogs;
 use crate::media::samples::Samples;
 use crate::media::{Media, playback};
 use crate::wire::bot::StreamFacts;
-use crate::wire::context::settings;
+
 use offer::Offer;
 use recorder::Recorder;
 
@@ -155,14 +155,14 @@ fn is_committing(cx: &Scope) -> bool {
 /// The tenant that owns a party's recordings.
 pub(crate) fn tenant_of(cx: &Scope, party: &Party) -> Option<Name> {
     match party {
-        Party::Trunk { name, .. } => cx.resources().trunks.get(name)?.tenant.clone(),
-        Party::Gateway { name } => cx.resources().gateways.get(name)?.tenant.clone(),
+        Party::Trunk { name, .. } => cx.trunk(name)?.tenant.clone(),
+        Party::Gateway { name } => cx.gateway(name)?.tenant.clone(),
     }
 }
 
 /// Whether a party's settings ask for a recording.
 pub(crate) fn records(cx: &Scope, party: &Party) -> bool {
-    settings(cx.resources(), party).is_some_and(|it| it.recording.is_on())
+    cx.settings_of(party).is_some_and(|settings| settings.recording.is_on())
         && cx.context().bindings.has_numbered_fields()
 }
 
@@ -177,11 +177,14 @@ pub(crate) struct Serving<'a> {
 impl Serving<'_> {
     /// Starts what a party's settings ask for, unless that has been done.
     pub fn start(&mut self, party: &Party) {
-        let resources = self.cx.context().resources.clone();
-        let is_known = self.state.record.parties.iter().any(|(name, _)| name == party.name());
-        let Some(settings) = settings(&resources, party).filter(|_| !is_known) else { return };
+        if self.state.record.parties.iter().any(|(name, _)| name == party.name()) {
+            return;
+        }
+        let Some(recording) = self.cx.settings_of(party).map(|settings| settings.recording.clone()) else {
+            return;
+        };
         let tenant = tenant_of(self.cx, party);
-        let Recording { siprec, siprec_mode, siprec_srtp, file, required } = &settings.recording;
+        let Recording { siprec, siprec_mode, siprec_srtp, file, required } = &recording;
         let is_required = *required && !self.cx.is_emergency();
         self.state.record.parties.push((party.name().clone(), tenant.clone()));
         if !self.media.holds_ports() {

@@ -84,8 +84,7 @@ impl Serving<'_> {
         if !playback::is_possible(self.media, to) {
             return Err(NO_AUDIO);
         }
-        let of_trunk =
-            |side| self.cx.resources().trunks.get(self.cx.party_of(side)?.trunk()?)?.tenant.clone();
+        let of_trunk = |side| self.cx.trunk(self.cx.party_of(side)?.trunk()?)?.tenant.clone();
         let tenant = tenant.cloned().or_else(|| Side::BOTH.into_iter().find_map(of_trunk));
         let (number, began_ms) = (self.state.next_number(), millis(self.state.passed(self.cx.now())));
         self.state.record.playing = Some(Playing { number, to, name: name.to_owned(), tenant, began_ms });

@@ -28,7 +28,11 @@ pub struct Heard {
 impl Heard {
     /// Pairs a party's NAT setting with `flow`, which carried its last message.
     pub(crate) fn of(context: &Context, party: Option<&Party>, flow: Flow) -> Heard {
-        let settings = party.and_then(|party| settings(&context.resources, party));
+        Heard::with(party.and_then(|party| settings(&context.resources, party)), flow)
+    }
+
+    /// As [`Heard::of`], with the party's settings.
+    pub(crate) fn with(settings: Option<&trunk::Settings>, flow: Flow) -> Heard {
         Heard { flow, nat: settings.map_or(Nat::Auto, |settings| settings.media.nat) }
     }
 

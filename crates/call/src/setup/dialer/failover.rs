@@ -175,7 +175,7 @@ impl Dialer {
         is_response: bool,
     ) -> Option<u16> {
         let targets = &self.admit.plan.targets;
-        let delivery = &settings(identity.resources(), &targets.get(usize::from(current))?.party)?.delivery;
+        let delivery = &identity.settings_of(&targets.get(usize::from(current))?.party)?.delivery;
         let outcome = match status {
             408 => trunk::Outcome::NoAnswer,
             488 | 503 | 504 if !is_response => trunk::Outcome::Unreachable,

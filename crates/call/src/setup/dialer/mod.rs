@@ -283,32 +283,66 @@ impl Dialer {
         if self.hunt.is_some() { Dialled::Failed(answer.status) } else { Dialled::Refuse(answer) }
     }
 
-    /// Begins the attempt with this number. `rings`: an early dialog of it that a predecessor has recorded.
-    pub fn begin(
+    /// Begins a newly granted attempt.
+    pub fn start(&mut self, cx: &mut Scope, media: &mut Media, target: u16) -> Option<Dialled> {
+        let number = cx.attempts();
+        self.open(cx, number, target, false);
+        let chosen = self.target().expect("a granted target is in the plan");
+        // The first attempt has just been screened. A later one may have been planned minutes ago.
+        if number > 0
+            && !self.admit.emergency
+            && let Err(reject) =
+                screening::check_forward(cx.resources(), chosen, cx.routing(&self.admit.facts))
+        {
+            cx.note("forward-refused");
+            return Some(self.refuse(reject::policy(&reject)));
+        }
+        self.call_target(cx, media, None)
+    }
+
+    /// Continues the current attempt of a record. `rings` is an early dialog of it.
+    pub fn resume(
         &mut self,
         cx: &mut Scope,
         media: &mut Media,
-        (number, target): (u16, u16),
+        record: &CallRecord,
         rings: Option<&DialogState>,
     ) -> Option<Dialled> {
-        let chosen = self.admit.plan.targets.get(usize::from(target))?;
+        let target = record.attempts.last()?.target;
+        self.admit.plan.targets.get(usize::from(target))?;
+        self.open(cx, record.attempt, target, rings.is_some());
+        self.call_target(cx, media, rings)
+    }
+
+    fn open(&mut self, cx: &mut Scope, number: u16, target: u16, rings: bool) {
+        let chosen =
+            self.admit.plan.targets.get(usize::from(target)).expect("a granted target is in the plan");
         cx.begin_attempt(number, chosen);
         self.hosts.turn_to(target);
         if self.series.is_none_or(|(known, _)| known != target) {
             self.series = Some((target, number));
         }
-        let (began, has_response, hops) = (cx.wall(), rings.is_some(), SmallVec::new());
         self.attempt = Some(Try {
             number,
             target,
-            began,
+            began: cx.wall(),
             invite: None,
-            has_response,
-            rings: has_response,
-            hops,
+            has_response: rings,
+            rings,
+            hops: SmallVec::new(),
             outgrown: None,
             end: End::Open,
         });
+    }
+
+    fn call_target(
+        &mut self,
+        cx: &mut Scope,
+        media: &mut Media,
+        rings: Option<&DialogState>,
+    ) -> Option<Dialled> {
+        let target = self.target_index().expect("an attempt is open");
+        let chosen = self.target().expect("a granted target is in the plan");
         if rings.is_none() && screening::blocks_caller(cx.resources(), &self.admit, chosen) {
             return Some(self.refuse(reject::policy(&trunk::Reject::BlockedCaller)));
         }

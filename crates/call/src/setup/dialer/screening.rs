@@ -4,7 +4,7 @@ use machine::museum::planted;
 use record::Admit;
 use smallvec::SmallVec;
 use trunk::settings::{HostPattern, IpNet};
-use trunk::{Barred, Hop, Resources, SipTarget, Target, Trunk};
+use trunk::{Barred, Hop, Reject, Resources, Routing, SipTarget, Target, Trunk};
 
 use crate::wire::context::{Context, settings};
 
@@ -101,6 +101,25 @@ pub(super) fn blocks_caller(resources: &Resources, admit: &Admit, target: &Targe
         &admit.caller,
     );
     resources.blocklists.blocks_caller(tenant, shown.as_ref().unwrap_or(&admit.caller))
+}
+
+/// Why a trunk may not forward a call to this target any more. `routing` is that of the call.
+pub(super) fn check_forward(
+    resources: &Resources,
+    target: &Target,
+    routing: Routing<'_>,
+) -> Result<(), Reject> {
+    let Some(forwarded) = &target.forwarded else { return Ok(()) };
+    match resources.forward(&forwarded.trunk, &target.party, &forwarded.called, routing) {
+        Err(
+            reject @ (Reject::NotIdentified
+            | Reject::Suspended { .. }
+            | Reject::Destination { .. }
+            | Reject::BlockedDestination { .. }),
+        ) => Err(reject),
+        // The other reasons concern routes, and this target has one.
+        _ => Ok(()),
+    }
 }
 
 fn is_trusted_redirect(target: &Target) -> bool {

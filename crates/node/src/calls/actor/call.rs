@@ -246,6 +246,10 @@ impl CallActor {
         }
         let is_kept = self.is_kept(state);
         if let Some(call) = &mut state.call {
+            let input = if let Msg::Input(input) = &msg { Some(&**input) } else { None };
+            if call.plans_legs(input) {
+                call.update_resources(self.calls.site.cluster.resources());
+            }
             match msg {
                 Msg::Input(input) if is_kept => {
                     let input = state.kept.receive(*input, self.calls.common.lease.is_cut_off());
