@@ -164,6 +164,7 @@ fn name(command: &Command, phase: &str) -> String {
         Change::Tagged(_) => "tagged",
         Change::Identified(_) => "identified",
         Change::Reinvite(_) => "reinvite",
+        Change::Event(_) => "event",
         Change::Moved(..) => "moved",
         Change::Latched(..) => "latched",
         Change::Warned(_) => "warned",

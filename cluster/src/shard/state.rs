@@ -316,6 +316,7 @@ fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
         | Change::Moved(..)
         | Change::Latched(..)
         | Change::Transfers(_)
+        | Change::Event(_)
         | Change::Warned(_) => true,
     }
 }

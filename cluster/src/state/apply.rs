@@ -31,7 +31,7 @@ impl State {
             self.time = stamped.time;
         }
         self.balances.spending_mut().set_time(self.time);
-        self.balances.set_matching(self.version().matching());
+        self.balances.set_version(self.version());
         self.invites.forget(self.time);
         self.proofs.forget(self.time);
         if self.bindings.forget(self.time) {
@@ -143,9 +143,13 @@ impl State {
                     self.pins.tariff(id, scope, number, &self.resources)
                 });
                 self.pins.remove(id);
+                if self.version().keeps_payers() {
+                    Arc::make_mut(&mut cdr).drop_incoming_price_without_gateway();
+                }
             }
             self.balances.settle(&mut cdr, &self.resources);
         }
+        self.deleted_parties.remove(cdr.id);
         if !self.version().has_numbered_fields() {
             Arc::make_mut(&mut cdr).drop_new_fields();
         }
@@ -309,8 +313,12 @@ impl State {
             }
             if self.version().pins_rates() {
                 let mut pins = std::mem::take(&mut self.pins);
-                pins.follow(self.live().iter(), before, &self.resources, self.version().matching());
+                pins.follow(self.live().iter(), before, &self.resources, self.version());
                 self.pins = pins;
+            }
+            if self.version().keeps_deleted_parties() {
+                let live = self.live();
+                self.deleted_parties.follow(&live, before, &self.resources);
             }
             self.enrolments.follow(&self.resources);
             self.follow_health();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
-use record::{CallId, Cdr, Limited, LimitedBy};
+use record::{CallId, Cdr, CdrEvent, Limited, LimitedBy};
 use serde::{Deserialize, Serialize};
 use trunk::{Charged, Covered, Matching, Money, Name, Rated, Resources, Scope, Sum, Tariff, Tenant};
 
@@ -17,6 +17,7 @@ use super::calls::Calls;
 use super::digest::Mixer;
 use super::pins::Pins;
 use super::spending::{DAY, HOUR, Spending};
+use super::version::Version;
 use crate::balance::{Balance, Payment};
 use crate::command::Refused;
 
@@ -78,11 +79,16 @@ pub(super) struct Terms<'a> {
 
 impl<'a> Terms<'a> {
     /// The payer of a reservation with the tariff as it was at the answer, and the call as that tariff sees it.
-    fn of<'r>(self, id: CallId, reserve: &'r Reserve) -> Option<(Payer<'a>, Rated<'r>)>
+    fn of<'r>(self, id: CallId, reserve: &'r Reserve, keeps_payers: bool) -> Option<(Payer<'a>, Rated<'r>)>
     where
         'a: 'r,
     {
-        let tenant = limited(self.resources.trunks.get(&reserve.trunk)?.tenant.as_ref()?, self.resources)?;
+        let payer = if keeps_payers {
+            &reserve.tenant
+        } else {
+            self.resources.trunks.get(&reserve.trunk)?.tenant.as_ref()?
+        };
+        let tenant = limited(payer, self.resources)?;
         let tariff =
             self.pins.tariff(id, &Scope::Trunk(reserve.trunk.clone()), &reserve.to, self.resources)?;
         let (caller, at) = match self.calls.records().get(&id.original()) {
@@ -120,9 +126,11 @@ pub(super) struct Balances {
     /// A snapshot has it in sections of its own.
     #[serde(skip)]
     spending: Spending,
-    /// It follows from the cluster's version.
+    /// It follows from the cluster's version, as does the next.
     #[serde(skip)]
     matching: Matching,
+    #[serde(skip)]
+    keeps_payers: bool,
 }
 
 impl Balances {
@@ -134,8 +142,9 @@ impl Balances {
         &mut self.spending
     }
 
-    pub(super) const fn set_matching(&mut self, matching: Matching) {
-        self.matching = matching;
+    pub(super) fn set_version(&mut self, version: Version) {
+        self.matching = version.matching();
+        self.keeps_payers = version.keeps_payers();
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -318,7 +327,7 @@ impl Balances {
         terms: Terms<'a>,
     ) -> Option<(Covered, &'a Tariff)> {
         let lasted_s = now.since(reserve.answered?).as_secs() + 1;
-        let (Payer { tenant, tariff }, rated) = terms.of(call, reserve)?;
+        let (Payer { tenant, tariff }, rated) = terms.of(call, reserve, self.keeps_payers)?;
         let rate = match tariff.rate(Rated { matching: self.matching, ..rated }) {
             Charged::By(rate) => rate,
             Charged::Blocked(_) => return Some((reserve.covered, tariff)),
@@ -373,22 +382,27 @@ impl Balances {
         let Some(price) = &mut cdr.price else { return };
         let Some(cost) = price.amount.filter(|cost| cost.0 > 0) else { return };
         let trunk = cdr.trunk.as_ref().and_then(|name| resources.trunks.get(name));
-        let payer = trunk.map_or(&cdr.tenant, |it| &it.tenant).as_ref();
+        let payer = match &reserve {
+            Some(reserve) if self.keeps_payers => Some(&reserve.tenant),
+            _ => trunk.map_or(&cdr.tenant, |trunk| &trunk.tenant).as_ref(),
+        };
         let Some(tenant) = payer.and_then(|name| limited(name, resources)) else { return };
         if self.all.get(&tenant.name).is_some_and(|it| !it.takes(&price.currency)) {
             return;
         }
-        // A cap that came after the call began does not lower its price.
+        // A cap or a credit limit that came after the call began does not lower its price.
         let (free, limit) = match reserve {
             Some(_) => self.room(tenant),
+            None if self.keeps_payers && !cdr.facts.is_exempt() => (cost, LimitedBy::Credit),
             None => (tenant.credit.map_or(cost, |it| self.free(&tenant.name, it)), LimitedBy::Credit),
         };
         // A limit that was lowered meanwhile takes nothing back that was set aside.
         let taken = Money(cost.0.min(free.0.max(set_aside)));
         if taken < cost {
             price.amount = Some(taken);
-            cdr.events
-                .push(if limit == LimitedBy::Credit { "balance-used-up" } else { "cap-reached" }.to_owned());
+            let event =
+                if limit == LimitedBy::Credit { CdrEvent::BalanceUsedUp } else { CdrEvent::CapReached };
+            cdr.events.push(event.name().to_owned());
         }
         if tenant.cap_per_hour.or(tenant.cap_per_day).is_some() {
             self.spending.add(&tenant.name, taken);

@@ -15,6 +15,7 @@ mod cdrs;
 mod certificate;
 mod connections;
 mod consistency;
+mod deleted_parties;
 mod digest;
 mod emergency_callers;
 mod enrolments;
@@ -98,6 +99,7 @@ pub struct State {
     sinks: sinks::Sinks,
     balances: balances::Balances,
     pins: pins::Pins,
+    deleted_parties: deleted_parties::DeletedParties,
     billing: billing::Billing,
     access: access::Access,
     certificate: certificate::Certificate,
@@ -371,6 +373,11 @@ impl State {
     pub fn paid_until(&self, now: ClusterTime, ahead_ms: u64) -> Vec<(CallId, bool, u64)> {
         let terms = balances::Terms { resources: &self.resources, calls: &self.calls, pins: &self.pins };
         self.balances.ending(now, ahead_ms, terms)
+    }
+
+    /// The deleted trunks and gateways that a live call still has legs to.
+    pub fn deleted_parties(&self, call: CallId) -> &[trunk::PartyResource] {
+        self.deleted_parties.of(call)
     }
 
     /// The time up to which money is set aside, for each answered call that needs it.

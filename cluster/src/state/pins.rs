@@ -4,9 +4,10 @@
 use imbl::OrdMap;
 use record::CallId;
 use serde::{Deserialize, Serialize};
-use trunk::{Matching, Party, Resources, Scope, Tariff};
+use trunk::{Party, Resources, Scope, Tariff};
 
 use super::LiveCall;
+use super::version::Version;
 
 /// What the tariff of a trunk or gateway had for a number.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -22,22 +23,27 @@ pub(super) struct Pin {
 pub(super) struct Pins(OrdMap<CallId, Vec<Pin>>);
 
 impl Pins {
-    /// Pins the rates that a change from `before` to `after` takes from answered calls.
+    /// Pins the rates that a change from `before` to `after` takes from live calls.
     pub(super) fn follow<'a>(
         &mut self,
         calls: impl Iterator<Item = LiveCall<'a>>,
         before: &Resources,
         after: &Resources,
-        matching: Matching,
+        version: Version,
     ) {
+        let matching = version.matching();
         let is_same = before.tariffs.ptr_eq(&after.tariffs)
             && before.trunks.ptr_eq(&after.trunks)
             && before.gateways.ptr_eq(&after.gateways);
         if is_same || (before.tariffs.is_empty() && after.tariffs.is_empty()) {
             return;
         }
-        for call in calls.filter(|call| call.answered_at().is_some()) {
-            for (id, scope, (number, canonical)) in rated_by(call) {
+        for call in calls {
+            for (id, scope, (number, canonical)) in rated_by(call, version) {
+                // A ringing call gets the rate of its answer, unless its trunk or gateway is gone by then.
+                if call.answered_at().is_none() && (exists(&scope, after) || !version.keeps_payers()) {
+                    continue;
+                }
                 let (old, new) = (before.tariff_of(&scope), after.tariff_of(&scope));
                 if old.map(std::ptr::from_ref) == new.map(std::ptr::from_ref)
                     || self.get(id, &scope, number).is_some()
@@ -87,9 +93,19 @@ impl Pins {
     }
 }
 
+fn exists(scope: &Scope, resources: &Resources) -> bool {
+    match scope {
+        Scope::Trunk(name) => resources.trunks.contains_key(name),
+        Scope::Gateway(name) => resources.gateways.contains_key(name),
+    }
+}
+
 /// The trunks and gateways whose tariffs may count for a call's records, each with the record's id and the rated number
 /// with its canonical form.
-fn rated_by(call: LiveCall<'_>) -> impl Iterator<Item = (CallId, Scope, (&str, Option<&str>))> {
+fn rated_by(
+    call: LiveCall<'_>,
+    version: Version,
+) -> impl Iterator<Item = (CallId, Scope, (&str, Option<&str>))> {
     let (id, (caller, callee)) = (call.id(), call.parties());
     let (number, payer, forwarded) = match call {
         LiveCall::Summary(it) => (it.called(), None, None),
@@ -102,6 +118,13 @@ fn rated_by(call: LiveCall<'_>) -> impl Iterator<Item = (CallId, Scope, (&str, O
             it.attempts.last().and_then(|tried| tried.forwarded.as_deref()),
         ),
     };
+    let called_trunks = match call {
+        LiveCall::Full(record) if version.keeps_payers() && caller.trunk().is_none() => {
+            Some(record.called_trunks())
+        }
+        _ => None,
+    };
+    let called_trunks = called_trunks.into_iter().flatten().map(|trunk| Scope::Trunk(trunk.clone()));
     let callee = callee.map(Party::scope);
     let leg = forwarded.into_iter().flat_map({
         let callee = callee.clone();
@@ -113,6 +136,7 @@ fn rated_by(call: LiveCall<'_>) -> impl Iterator<Item = (CallId, Scope, (&str, O
     [Some(caller.scope()), payer, callee]
         .into_iter()
         .flatten()
+        .chain(called_trunks)
         .map(move |scope| (id, scope, number))
         .chain(leg)
 }

@@ -103,6 +103,7 @@ enum Section {
     /// Since version 16.
     EmergencyCaller(Name, ClusterTime),
     Connection(HomeId, crate::Connection),
+    DeletedParties(CallId, Vec<trunk::PartyResource>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -180,6 +181,11 @@ impl State {
             .chain(self.users.into_rows().map(Section::User))
             .chain(self.emergency_callers.into_rows().map(|(trunk, at)| Section::EmergencyCaller(trunk, at)))
             .chain(self.connections.into_rows().map(|(home, ends)| Section::Connection(home, ends)))
+            .chain(
+                self.deleted_parties
+                    .into_rows()
+                    .map(|(call, parties)| Section::DeletedParties(call, parties)),
+            )
             .chain(seats)
             .chain(Some(self.shards).filter(|it| *it != Shards::default()).map(Box::new).map(Section::Shards))
             .chain(sinks)
@@ -256,6 +262,7 @@ impl State {
                 Section::Billing(part) => state.billing.take(part),
                 Section::Spent(tenant, spent) => state.balances.spending_mut().put(tenant, spent),
                 Section::Pins(call, pins) => state.pins.put(call, pins),
+                Section::DeletedParties(call, parties) => state.deleted_parties.put(call, parties),
                 Section::User(row) => state.users.put(row),
                 Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
                 Section::Connection(home, ends) => state.connections.insert(home, ends),
@@ -286,7 +293,7 @@ impl State {
         })?;
         state.resources = Arc::new(draft.into_unchecked());
         state.balances.spending_mut().set_time(state.time);
-        state.balances.set_matching(state.version().matching());
+        state.balances.set_version(state.version());
         state.history = digest.wrapping_sub(state.kept_apart());
         Ok((label, state))
     }

@@ -457,6 +457,10 @@ impl Step<'_> {
     fn end(&mut self, record: &Arc<CallRecord>, end: &End) {
         let admitted_by = self.state.node_of(self.call).unwrap_or(self.node);
         let mut cdr = Cdr::ended(record, end, None, (admitted_by, self.node));
+        if cdr.trunk.is_none() && self.state.version().keeps_payers() {
+            // The call was only forwarded, and its plan's targets were dropped at the answer.
+            cdr.trunk = record.called_trunks().next().cloned();
+        }
         let Admit { plan, caller, .. } = &*record.admit;
         let own = record.attempts.last().and_then(|it| {
             self.state.resources.replaced_caller(&plan.called, &it.party, it.forwarded.as_deref(), caller)

@@ -115,7 +115,13 @@ gates! {
         /// Whether `Command::Connections` can be proposed.
         records_connections,
         /// Whether registrations and probes use only floating homes, if a node holds one.
-        prefers_floating_homes
+        prefers_floating_homes,
+        /// Whether a leg keeps the payer of its admission, and only a call from a gateway has an incoming rate.
+        keeps_payers,
+        /// Whether the live calls of a deleted trunk or gateway keep it.
+        keeps_deleted_parties,
+        /// Whether a call's record can have its events, the order of an attempt, and the SDP that a flow's targets are offered.
+        records_events
     }
 }
 

@@ -71,7 +71,7 @@ frozen! { Details = record::Details {
 frozen! { Attempt = record::Attempt {
     number: u16, from_target: u16, ended: AttemptEnd, session_expires: Option<u32>, challenge: Option<Box<Challenged>>,
     onward: Vec<Target>
-} }
+} + order }
 
 frozen! { Challenged = record::Challenged {
     by_proxy: bool, realm: String, nonce: String, algorithm: Option<String>, opaque: Option<String>, counts: bool, answers: u8
@@ -103,7 +103,7 @@ frozen! { Rehome = record::Rehome { local: SocketAddr, ports: Option<Ports> } }
 
 frozen! { IvrState = record::IvrState {
     flow: Name, owner: Name, step: u16, typed: String, tries: u8, flows: u8, connecting: bool, since: ClusterTime
-} + queue, without_flow }
+} + queue, without_flow, offer }
 
 frozen! { End = record::End {
     status: u16, reason: String, by: HangupBy, at: WallTime, ingress_quality: Option<LegQuality>,
@@ -114,7 +114,7 @@ frozen! { CallRecord = record::CallRecord {
     id: CallId, home: HomeId, epoch: Epoch, admit: Arc<Admit>, attempts: Vec<Tried>, attempt: u16,
     session_expires: Option<u32>, challenge: Option<Box<Challenged>>, slots: Vec<Slot>, ringing_at: Option<WallTime>,
     phase: Phase, moments: Moments, marks: Apart<Vec<Mark>>, ivr: Apart<Option<Box<record::IvrState>>>
-} + transfers, replaced_call_id, services, reinvite }
+} + transfers, replaced_call_id, services, reinvite, events, order }
 
 frozen! { Tried = record::Tried {
     target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>

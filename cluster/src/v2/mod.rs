@@ -46,14 +46,14 @@ macro_rules! frozen {
             type Live = $live;
 
             fn of(live: &$live) -> Option<$name> {
-                $($(live.$new.is_none().then_some(())?;)+)?
+                $($(live.$new.iter().next().is_none().then_some(())?;)+)?
                 Some($name { $($first: Frozen::of(&(live.$first.clone() $(, live.$more.clone())*))?),+ })
             }
 
             fn into_live(self) -> $live {
                 type Live = $live;
                 $(let ($first $(, $more)*) = self.$first.into_live();)+
-                Live { $($first, $($more,)*)+ $($($new: None,)+)? $(..$crate::v2::$rest())? }
+                Live { $($first, $($more,)*)+ $($($new: Default::default(),)+)? $(..$crate::v2::$rest())? }
             }
         }
     };

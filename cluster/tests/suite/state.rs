@@ -34,6 +34,7 @@ fn attempt(number: u16, from_target: u16) -> CallCommand {
         session_expires: None,
         challenge: None,
         onward: Vec::new(),
+        order: None,
     }))
 }
 

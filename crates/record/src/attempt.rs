@@ -32,12 +32,23 @@ pub struct Attempt {
     /// Targets from a 3xx, inserted into the plan at `from_target`.
     #[serde(index = 6, skip_serializing_if = "Vec::is_empty")]
     pub onward: Vec<Target>,
+    /// The order of the API that it carries out. Since version 16.
+    #[serde(index = 7, skip_serializing_if = "Option::is_none")]
+    pub order: Option<u64>,
 }
 
 impl Attempt {
     /// An attempt without a challenge, a demanded interval or new targets.
     pub const fn plain(number: u16, from_target: u16, ended: AttemptEnd) -> Attempt {
-        Attempt { number, from_target, ended, session_expires: None, challenge: None, onward: Vec::new() }
+        Attempt {
+            number,
+            from_target,
+            ended,
+            session_expires: None,
+            challenge: None,
+            onward: Vec::new(),
+            order: None,
+        }
     }
 
     /// The admission, with the redirect targets inserted into its plan.

@@ -8,7 +8,7 @@ use trunk::{Direction, Name, Party, Price, Rated, Resources, Scope, Tariff};
 use crate::callee::CdrCallee;
 use crate::id::{CallId, NodeId};
 use crate::live::{CallRecord, Phase, Tried};
-use crate::{Admit, End, Facts, HangupBy, LegQuality, Limited, Refuse, Side, limit};
+use crate::{Admit, CdrEvent, End, Facts, HangupBy, LegQuality, Limited, Refuse, Side, limit};
 
 /// One attempt of a call.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -199,6 +199,14 @@ impl Cdr {
     /// Sets price and cost by the tariffs of the trunk and the gateway.
     pub fn rate(&mut self, resources: &Resources) {
         self.rate_by(trunk::Matching::default(), |scope, _| resources.tariff_of(scope));
+        self.drop_incoming_price_without_gateway();
+    }
+
+    /// Only a call from a gateway has an incoming rate. A transfer or a placed call that leads to a flow or a bot has none.
+    pub fn drop_incoming_price_without_gateway(&mut self) {
+        if self.direction == Direction::In && self.gateway.is_none() {
+            self.price = None;
+        }
     }
 
     /// The same with the tariff that `tariff_of` gives for a trunk or gateway and the rated number.
@@ -273,13 +281,16 @@ impl Cdr {
         cdr.ingress_quality = end.ingress_quality;
         cdr.egress_quality = end.egress_quality;
         cdr.events = end.events.clone();
-        cdr.events.extend(
-            record.services.iter().flat_map(|it| &it.events).filter(|it| !end.events.contains(it)).cloned(),
-        );
+        for event in record.events.iter().chain(record.services.iter().flat_map(|services| &services.events))
+        {
+            if !cdr.events.contains(event) {
+                cdr.events.push(event.clone());
+            }
+        }
         let is_added = |side| record.transfers.as_ref().is_some_and(|it| it.added(side).is_some());
-        cdr.events.extend(
-            [Side::Ingress, Side::Egress].into_iter().any(is_added).then(|| "transferred".to_owned()),
-        );
+        if Side::BOTH.into_iter().any(is_added) {
+            cdr.events.push(CdrEvent::Transferred.name().to_owned());
+        }
         cdr
     }
 

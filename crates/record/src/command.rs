@@ -58,6 +58,8 @@ pub enum Change {
     Services(Box<ServiceRecord>),
     /// A re-INVITE is being passed on; `None` once it is complete. Since version 15.
     Reinvite(Option<Box<PendingInvite>>),
+    /// An event for the CDR. Since version 16.
+    Event(String),
 }
 
 impl Change {
@@ -98,6 +100,7 @@ impl CallCommand {
                 Change::Moved(..)
                 | Change::Latched(..)
                 | Change::Warned(_)
+                | Change::Event(_)
                 | Change::Update(_)
                 | Change::End(_)
                 | Change::Mark(_)
@@ -165,4 +168,21 @@ pub enum LimitedBy {
     CapPerHour,
     /// What it may spend in a day.
     CapPerDay,
+}
+
+impl LimitedBy {
+    /// The name of its setting.
+    pub const fn word(self) -> &'static str {
+        match self {
+            LimitedBy::Concurrent => "concurrent",
+            LimitedBy::Minute => "per_minute",
+            LimitedBy::Hour => "per_hour",
+            LimitedBy::Day => "per_day",
+            LimitedBy::Week => "per_week",
+            LimitedBy::Credit => "credit",
+            LimitedBy::Unpriced => "unpriced",
+            LimitedBy::CapPerHour => "cap_per_hour",
+            LimitedBy::CapPerDay => "cap_per_day",
+        }
+    }
 }

@@ -39,6 +39,9 @@ pub struct IvrState {
     /// Present if there is no flow, because a voice bot is a target of the plan itself.
     #[serde(index = 10, skip_serializing_if = "Option::is_none")]
     pub without_flow: Option<()>,
+    /// The SDP from which the targets' offers are written, if the caller has changed its session since. Since version 16.
+    #[serde(index = 11, skip_serializing_if = "Option::is_none")]
+    pub offer: Option<bytes::Bytes>,
 }
 
 impl IvrState {
@@ -56,6 +59,7 @@ impl IvrState {
             since,
             queue: None,
             without_flow: None,
+            offer: None,
         }
     }
 }

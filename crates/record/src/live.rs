@@ -144,6 +144,12 @@ pub struct CallRecord {
     /// The re-INVITE that is being passed from one leg to the other.
     #[serde(index = 18, skip_serializing_if = "Option::is_none")]
     pub reinvite: Option<Box<PendingInvite>>,
+    /// Its events so far, but for those of its services. Since version 16, as is the next.
+    #[serde(index = 19, skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<String>,
+    /// The last order of the API that has led to an attempt.
+    #[serde(index = 20, skip_serializing_if = "Option::is_none")]
+    pub order: Option<u64>,
 }
 
 impl CallRecord {
@@ -174,6 +180,8 @@ impl CallRecord {
             replaced_call_id: None,
             services: None,
             reinvite: None,
+            events: Vec::new(),
+            order: None,
             admit,
         };
         record.start_attempt(target, record.admit.started_at);
@@ -243,6 +251,8 @@ impl CallRecord {
             Change::Transfers(transfers) => self.transfers = Some(transfers.clone()),
             Change::Replace(replacement) => self.take_replacement(replacement, at),
             Change::Reinvite(pending) => self.reinvite.clone_from(pending),
+            Change::Event(event) if self.events.contains(event) => {}
+            Change::Event(event) => self.events.push(event.clone()),
             Change::Proof(_) => {}
             Change::Identified(identified) => identified.apply(Arc::make_mut(&mut self.admit)),
             Change::Moved(side, remote) => {
@@ -259,6 +269,14 @@ impl CallRecord {
     /// Whether an IVR has answered the caller and no callee has answered yet.
     pub fn is_in_flow(&self) -> bool {
         matches!(&self.phase, Phase::Answered { confirm, .. } if confirm.egress.flow.is_of_application())
+    }
+
+    /// The trunks that the call has been offered to, or that have forwarded it, in the order of its attempts.
+    pub fn called_trunks(&self) -> impl Iterator<Item = &Name> {
+        self.attempts.iter().filter_map(|tried| match &tried.forwarded {
+            Some(forwarded) => Some(&forwarded.trunk),
+            None => tried.party.trunk(),
+        })
     }
 
     /// The caller's place, if it is in a queue.
@@ -390,6 +408,7 @@ impl CallRecord {
         if let Some(last) = self.attempts.last_mut() {
             last.ended = Some(attempt.ended);
         }
+        self.order = attempt.order.or(self.order);
         // No attempt follows: the CDR keeps this one's result, whatever response the caller gets.
         let Some(target) = granted else { return };
         self.moments.attempt = at;

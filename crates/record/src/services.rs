@@ -45,6 +45,12 @@ pub struct ServiceRecord {
     /// The prompt that is playing.
     #[serde(index = 11, skip_serializing_if = "Option::is_none")]
     pub playing: Option<Playing>,
+    /// The Session-ID of the caller's INVITE (RFC 7989), for recorders. Since version 16, as is the next.
+    #[serde(index = 12, skip_serializing_if = "Option::is_none")]
+    pub session_id: Option<String>,
+    /// Its User-to-User (RFC 7433).
+    #[serde(index = 13, skip_serializing_if = "Option::is_none")]
+    pub user_to_user: Option<String>,
 }
 
 impl ServiceRecord {

@@ -106,6 +106,16 @@ pub trait Bindings: Debug + Send + Sync {
         Vec::new()
     }
 
+    /// The deleted trunks and gateways that a live call still has legs to.
+    fn deleted_parties(&self, _call: u64) -> Vec<crate::PartyResource> {
+        Vec::new()
+    }
+
+    /// Whether every node reads the events, the order and the offer that version 16 adds to a call's record.
+    fn records_events(&self) -> bool {
+        true
+    }
+
     /// Whether this node has room for one more call that decodes or encodes G.722 or Opus.
     fn has_codec_capacity(&self) -> bool {
         true

@@ -3,6 +3,7 @@
 use crate::delivery::InFlow;
 use crate::party::{Direction, Party};
 use crate::plan::{Plan, Target};
+use crate::rating::Rating;
 use crate::reject::Reject;
 use crate::resource::Trunk;
 use crate::resources::Resources;
@@ -102,7 +103,8 @@ impl Chosen<'_> {
             windows,
             targets,
             emergency: false,
-            rating: None,
+            // No gateway has made this call, so no incoming rate applies.
+            rating: routing.bindings.has_ratings().then(|| Box::new(Rating::Exempt)),
             max_duration,
         })
     }

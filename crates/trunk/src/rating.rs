@@ -82,7 +82,8 @@ impl<'a> Rated<'a> {
 pub enum Rating {
     /// By this canonical number too.
     Canonical(String),
-    /// It needs neither a rate nor money: an emergency call, or a toll-free short number without a rate.
+    /// It needs neither a rate nor money: an emergency call, a toll-free short number without a rate, or a call that the
+    /// API sends to a target of the trunk itself.
     Exempt,
 }
 

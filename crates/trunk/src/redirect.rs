@@ -118,18 +118,6 @@ impl Unfollowed {
             Unfollowed::Loop => "redirect: each Contact was called before",
         }
     }
-
-    /// The CDR event; `None` if the redirect was not meant to be followed.
-    pub fn event(self) -> Option<&'static str> {
-        match self {
-            Unfollowed::NotWanted => None,
-            Unfollowed::Progressed => Some("redirect-after-ringing"),
-            Unfollowed::TooManyHops => Some("redirect-hops"),
-            Unfollowed::Untrusted => Some("redirect-untrusted"),
-            Unfollowed::Unauthorized => Some("redirect-unauthorized"),
-            Unfollowed::Loop => Some("redirect-loop"),
-        }
-    }
 }
 
 impl Redirect {

@@ -36,8 +36,13 @@ impl<'a> Suspensions<'a> {
     /// Whether the calls in progress of this trunk are to be ended.
     pub fn ends_calls_of(self, trunk: &Name) -> bool {
         let Some(trunk) = self.0.trunks.get(trunk) else { return false };
-        let tenant = trunk.tenant.as_ref().and_then(|name| self.0.tenants.get(name));
-        (trunk.suspended && trunk.hang_up) || tenant.is_some_and(|it| it.suspended && it.hang_up)
+        (trunk.suspended && trunk.hang_up)
+            || trunk.tenant.as_ref().is_some_and(|name| self.ends_calls_of_tenant(name))
+    }
+
+    /// Whether the calls in progress of this tenant are to be ended.
+    pub fn ends_calls_of_tenant(self, tenant: &Name) -> bool {
+        self.0.tenants.get(tenant).is_some_and(|tenant| tenant.suspended && tenant.hang_up)
     }
 }
 

@@ -111,8 +111,22 @@ impl Identity {
         if let Some(target) = record.target() {
             identity.note_forwarders(target);
         }
+        identity.retain_deleted_parties();
         identity.vouch_again(record);
         identity
+    }
+
+    /// Gives the legs of a restored call the trunks and gateways that have been deleted since they began.
+    pub fn retain_deleted_parties(&mut self) {
+        for side in Side::BOTH {
+            if self.settings(side).is_some() {
+                continue;
+            }
+            let Some(party) = self.party_of(side) else { continue };
+            let deleted = self.context.bindings.deleted_parties(self.id.0);
+            let resource = deleted.into_iter().find(|resource| resource.is_of(party));
+            self.retain(side, resource);
+        }
     }
 
     pub const fn id(&self) -> CallId {

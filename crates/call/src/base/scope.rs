@@ -1,6 +1,7 @@
 //! What every part of a call is given: the time, the call's identity and stage, its timers and its outputs.
 
 use std::collections::VecDeque;
+use std::fmt::Display;
 use std::ops::{Deref, DerefMut};
 use std::str;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, Timers, WallTime};
-use record::{CallCommand, Change, End, Flow, Mark, Side};
+use record::{CallCommand, CdrEvent, Change, End, Flow, Mark, Side};
 use sip::OwnedMessage;
 
 use crate::base::hangup::Hangup;
@@ -310,10 +311,37 @@ impl Scope {
     }
 
     /// Adds an event to the CDR, once.
-    pub fn note(&mut self, event: &str) {
-        if !self.events.iter().any(|known| known == event) {
-            self.events.push(event.to_owned());
+    pub fn note(&mut self, event: CdrEvent) {
+        self.add_event(event.name());
+    }
+
+    /// The same for an event with a detail.
+    pub fn note_with(&mut self, event: CdrEvent, detail: impl Display) {
+        self.add_event(&event.with(detail));
+    }
+
+    fn add_event(&mut self, event: &str) {
+        if self.events.iter().any(|known| known == event) {
+            return;
         }
+        self.events.push(event.to_owned());
+        // It precedes the proposals that follow from the same cause, so a successor that has those has the event.
+        if self.is_active() && self.context().bindings.records_events() {
+            self.lazy(Change::Event(event.to_owned()));
+        }
+    }
+
+    /// Proposes the events that were noted before the call had a record.
+    pub fn propose_first_events(&mut self) {
+        assert!(self.is_active(), "the call has a record");
+        for event in std::mem::take(&mut self.events) {
+            self.add_event(&event);
+        }
+    }
+
+    /// Takes the events that a restored call has committed.
+    pub fn restore_events(&mut self, events: &[String]) {
+        self.events = events.to_vec();
     }
 
     /// Proposes the end, with the events that were noted.

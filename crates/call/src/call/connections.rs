@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use machine::Instant;
-use record::{Flow, Side};
+use record::{CdrEvent, Flow, Side};
 use sip::Message;
 
 use crate::base::sides::Sides;
@@ -313,7 +313,7 @@ impl Call {
         if self.cx.is_trying()
             && self.invitation.as_ref().is_some_and(|invitation| !invitation.is_cancelled())
         {
-            self.cx.note("caller-gone");
+            self.cx.note(CdrEvent::CallerGone);
             self.withdraw();
         }
     }

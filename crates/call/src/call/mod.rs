@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, WallTime};
-use record::{CallCommand, CallId, End, HangupBy, LegQuality, Outcome, Refuse, Side};
+use record::{CallCommand, CallId, CdrEvent, End, HangupBy, LegQuality, Outcome, Refuse, Side};
 use sip::Method;
 use trunk::Resources;
 
@@ -90,7 +90,7 @@ impl Call {
                 *media = Media::new(cx, &admit, described(&invite), secures);
                 cx.note_admission(&admit);
                 if cx.source(Side::Ingress, flow).names_a_hidden_address(&invite.view()) {
-                    cx.note("private-address-from-caller");
+                    cx.note(CdrEvent::PrivateAddressFromCaller);
                 }
                 *dialer = Some(Dialer::new(admit.clone(), invite, flow).after(lookup));
                 cx.command(CallCommand::Admit(admit), Waiting::Admit);
@@ -203,12 +203,16 @@ impl Call {
             }
             Input::HungUp(..) => {}
             Input::Silent(side) => {
-                cx.note("one-way-audio");
-                cx.note(if side == Side::Ingress { "no-audio-from-caller" } else { "no-audio-from-callee" });
+                cx.note(CdrEvent::OneWayAudio);
+                cx.note(if side == Side::Ingress {
+                    CdrEvent::NoAudioFromCaller
+                } else {
+                    CdrEvent::NoAudioFromCallee
+                });
                 cx.report(Event::OneWayAudio(side));
             }
             Input::Mark(mark) => Media::record_mark(cx, mark),
-            Input::Forged => cx.note("srtp-forged"), // Packets with a wrong tag: the call stays.
+            Input::Forged => cx.note(CdrEvent::SrtpForged), // Packets with a wrong tag: the call stays.
             Input::Quality { ingress, egress } => self.measured(ingress, egress),
             Input::Said(number, was_found) => {
                 self.serving().into_iter().for_each(|mut it| it.played(number, was_found));

@@ -41,7 +41,8 @@ impl Call {
         record: &CallRecord,
         ports: &mut dyn TakePorts,
     ) -> Call {
-        let cx = Scope::new(now, wall, Identity::restore(context, record), Stage::Trying);
+        let mut cx = Scope::new(now, wall, Identity::restore(context, record), Stage::Trying);
+        cx.restore_events(&record.events);
         let invite = OwnedMessage::parse(record.admit.invite.clone(), Framing::Datagram).ok();
         let invitation =
             invite.as_ref().map(|it| Box::new(Invitation::restore(&cx, it.clone(), record.admit.ingress)));

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dialog::{Answered, Dialog};
 use machine::museum::planted;
-use record::{AttemptEnd, Change, Flow, HangupBy, Outcome, Side};
+use record::{AttemptEnd, CdrEvent, Change, Flow, HangupBy, Outcome, Side};
 use sip::{Message, OwnedMessage};
 use transaction::ClientInput;
 
@@ -56,6 +56,7 @@ impl Call {
         cx.timers().clear(CallTimer::Uncommitted);
         cx.report(Event::Admitted);
         let before = cx.enter(Stage::Trying);
+        cx.propose_first_events();
         if let Some(verdict) = invitation.verdict() {
             // The commit was overdue, and the caller has been sent a failure response.
             let (status, reason) = (verdict.status(), verdict.reason());
@@ -137,7 +138,7 @@ impl Call {
             && (application.is_none() || target.flow().is_some())
             && !cx.context().bindings.has_waiting_room(target.party.name())
         {
-            cx.note("waiting-share-used");
+            cx.note(CdrEvent::WaitingShareUsed);
             return self.attempt_failed(503, None);
         }
         let Some(begun) = Application::begin(cx, dialer, application.as_deref()) else {
@@ -225,7 +226,7 @@ impl Call {
             }
             // The call already holds its own slots, so the full trunk is the one that would forward it.
             Outcome::Limited(limited) if was_redirected && !limited.egress => {
-                self.cx.note("redirect-unauthorized");
+                self.cx.note(CdrEvent::RedirectUnauthorized);
                 let recorded = Some(dialer.limited(&self.cx, &limited).text);
                 self.conclude(Verdict::Ours(Answer { recorded, ..reject::unreached(302) }), HangupBy::Callee);
             }
@@ -346,7 +347,7 @@ impl Call {
         dialogs.connect(cx, caller, Some(callee), agreed.delayed);
         media.join(agreed, flow);
         if cx.source(Side::Egress, flow).names_a_hidden_address(ok) {
-            cx.note("private-address-from-callee");
+            cx.note(CdrEvent::PrivateAddressFromCallee);
         }
         record_answer_tag(cx, ok);
         crate::dialogs::connected::note(cx, ok, Side::Egress);

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use record::{Flow, Side};
+use record::{CdrEvent, Flow, Side};
 use sip::{Message, Method};
 
 use crate::base::scope::{CallTimer, Scope};
@@ -124,7 +124,7 @@ impl Dialogs {
             // The peer sends to the new ports already, so the relay does not wait for the commit.
             self.relay_answered(cx, media);
             self.peer_moved(cx, media, side);
-            cx.note("moved-to-node-address");
+            cx.note(CdrEvent::MovedToNodeAddress);
             return false;
         }
         if let Some(response) = response {

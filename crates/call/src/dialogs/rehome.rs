@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use dialog::{Dialog, NotNow};
 use machine::Instant;
-use record::{Change, Side};
+use record::{CdrEvent, Change, Side};
 use sip::{Message, Method};
 
 use crate::base::hangup::Hangup;
@@ -78,7 +78,7 @@ impl Dialogs {
                 return Some(Hangup::ours("no address of the new home reaches the peer"));
             }
             if cx.is_outside_region(side, media.is_anchored()) {
-                cx.note("outside-region");
+                cx.note(CdrEvent::OutsideRegion);
             }
             self.ask_until(side, Some(cx.now() + cx.times().give_up() * 2));
             if !cx.may_reinvite(side) {
@@ -229,17 +229,17 @@ impl Dialogs {
     fn not_moved(&mut self, cx: &mut Scope, side: Side) {
         self.ask_until(side, None);
         let Some(rehoming) = self.rehoming.as_mut().filter(|it| it.cause != Cause::Transfer) else {
-            return cx.note("transfer-not-renegotiated");
+            return cx.note(CdrEvent::TransferNotRenegotiated);
         };
         rehoming.cause = Cause::FailedMove;
-        cx.note("not-rehomed");
+        cx.note(CdrEvent::NotRehomed);
         cx.report(Event::NotRehomed(side));
     }
 
     fn finish_rehoming(&mut self, cx: &mut Scope) {
         if self.rehoming.take_if(|it| it.until == Sides::default()).is_some_and(|it| it.cause == Cause::Move)
         {
-            cx.note("rehomed");
+            cx.note(CdrEvent::Rehomed);
             cx.report(Event::Rehomed);
         }
     }

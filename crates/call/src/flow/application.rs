@@ -12,7 +12,7 @@ use bytes::Bytes;
 use env::Sound;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
-use record::{Admit, AttemptEnd, CallRecord, Change, IvrState, Phase, Side};
+use record::{Admit, AttemptEnd, CallRecord, CdrEvent, Change, IvrState, Phase, Side};
 use sip::{Framing, Method, OwnedMessage};
 use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
 
@@ -237,7 +237,7 @@ impl Runner<'_> {
     /// Handles the end of a playback.
     pub fn played(&mut self, number: u32, was_found: bool) -> Option<Next> {
         if !was_found {
-            self.cx.note("prompt-missing");
+            self.cx.note(CdrEvent::PromptMissing);
         }
         self.app.playback.filter(|(_, last)| *last == number)?;
         if self.app.wait.is_some() {
@@ -388,7 +388,7 @@ impl Runner<'_> {
     /// Calls the first of these that can be reached.
     pub(super) fn dial(&mut self, targets: Vec<Target>, ring: Option<Duration>) -> Option<Next> {
         if targets.is_empty() {
-            self.cx.note("flow-without-target");
+            self.cx.note(CdrEvent::FlowWithoutTarget);
             return self.receive(IvrEvent::Unconnected);
         }
         let ended = AttemptEnd { status: if self.cx.is_answered() { 200 } else { 302 }, at: self.cx.wall() };

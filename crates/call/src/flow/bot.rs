@@ -2,7 +2,7 @@
 //! target follows, or else the flow's next step.
 
 use env::{Attachment, AttachmentEvent};
-use record::{Attempt, AttemptEnd, Facts};
+use record::{Attempt, AttemptEnd, CdrEvent, Facts};
 
 use super::application::{Next, Runner};
 use super::ivr::{Act, IvrEvent};
@@ -50,7 +50,7 @@ impl Runner<'_> {
     pub fn bot_event(&mut self, number: u16, event: AttachmentEvent) -> Option<Next> {
         self.app.bot.as_ref()?.attached.filter(|(_, it)| *it == number && self.cx.is_answered())?;
         let status = if let AttachmentEvent::Failed(why) = event {
-            self.cx.note(&format!("stream-failed:{why}"));
+            self.cx.note_with(CdrEvent::StreamFailed, why);
             502
         } else {
             200

@@ -7,7 +7,7 @@ use std::time::Duration;
 use env::Sound;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
-use record::QueuePlace;
+use record::{CdrEvent, QueuePlace};
 use trunk::{Queue, Scope, Target};
 
 use super::application::{Next, Runner};
@@ -123,14 +123,14 @@ impl Runner<'_> {
     /// The queue has refused the caller a place.
     pub fn queue_is_full(&mut self) -> Option<Next> {
         self.waiting()?;
-        self.cx.note("queue-full");
+        self.cx.note(CdrEvent::QueueFull);
         self.overflow()
     }
 
     /// Takes the caller to the queue's `overflow`, or to the next step.
     fn overflow(&mut self) -> Option<Next> {
         let overflow = self.waiting()?.queue.as_ref()?.overflow.clone();
-        self.cx.note("queue-overflow");
+        self.cx.note(CdrEvent::QueueOverflow);
         let act = self.app.ivr.leave_queue(overflow);
         self.record(Waiting::Lazy);
         self.perform(act)

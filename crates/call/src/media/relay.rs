@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use env::{RelayEntry, RelayKind, RelayRemote, RelaySide, SideConfig, SrtpMark, Tap};
-use record::{CallRecord, Change, Flow, LegState, Mark, Phase, Ports, Rehome, Side};
+use record::{CallRecord, CdrEvent, Change, Flow, LegState, Mark, Phase, Ports, Rehome, Side};
 use sdp::{Direction, Session};
 use sip::{Message, OwnedMessage};
 use smallvec::SmallVec;
@@ -109,7 +109,7 @@ impl Media {
         if self.offers().is_none() {
             self.is_recoding = transcodes;
             if transcodes {
-                cx.note("transcoded");
+                cx.note(CdrEvent::Transcoded);
             }
         }
     }
@@ -166,7 +166,7 @@ impl Media {
         self.latches.iter_mut().for_each(|it| it.of_mut(side).learn(stream, address));
         self.record_latches(cx);
         if cx.is_answered() {
-            cx.note("latched");
+            cx.note(CdrEvent::Latched);
         }
     }
 

@@ -9,12 +9,15 @@ mod orders;
 mod recorder;
 mod recorder_requests;
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use env::{Attachment, AttachmentEvent, FileRecording, Sound};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
-use record::{Change, Facts, Flow, Listener, RecordedFile, RecorderLeg, ServiceRecord, Side, recording_name};
+use record::{
+    CdrEvent, Change, Facts, Flow, Listener, RecordedFile, RecorderLeg, ServiceRecord, Side, recording_name,
+};
 use sip::OwnedMessage;
 use trunk::settings::{Recording, RecordingFormat, SiprecMode};
 use trunk::{Hop, Name, Party, RecorderUri, Word as _};
@@ -50,21 +53,20 @@ pub(crate) struct Services {
 
 impl Services {
     pub fn new(cx: &Scope, media: &Media) -> Box<Services> {
-        let (numbered, parties, files, recorders, listeners, is_paused, orders, events, playing) =
-            Default::default();
-        let (began, began_at) = (ClusterTime(0), cx.wall());
         let record = ServiceRecord {
-            began,
-            began_at,
-            numbered,
-            parties,
-            files,
-            recorders,
-            listeners,
-            is_paused,
-            orders,
-            events,
-            playing,
+            began: ClusterTime(0),
+            began_at: cx.wall(),
+            numbered: 0,
+            parties: Vec::new(),
+            files: Vec::new(),
+            recorders: Vec::new(),
+            listeners: Vec::new(),
+            is_paused: false,
+            orders: Vec::new(),
+            events: Vec::new(),
+            playing: None,
+            session_id: None,
+            user_to_user: None,
         };
         Services::of(cx, media, record, Duration::ZERO)
     }
@@ -140,7 +142,17 @@ impl Services {
     }
 
     /// Adds an event to the CDR, once.
-    fn note(&mut self, event: String) {
+    fn note(&mut self, event: CdrEvent) {
+        if !self.record.events.iter().any(|known| known == event.name()) {
+            self.add_event(event.name().to_owned());
+        }
+    }
+
+    fn note_with(&mut self, event: CdrEvent, detail: impl Display) {
+        self.add_event(event.with(detail));
+    }
+
+    fn add_event(&mut self, event: String) {
         if !self.record.events.contains(&event) && self.record.events.len() < EVENTS_MAX {
             self.record.events.push(event);
             self.is_changed = true;
@@ -189,7 +201,7 @@ impl Serving<'_> {
         self.state.record.parties.push((party.name().clone(), tenant.clone()));
         if !self.media.holds_ports() {
             self.state.lost = is_required.then_some("recording.required: the call's media is direct");
-            return self.state.note("recording-failed:direct-media".to_owned());
+            return self.state.note_with(CdrEvent::RecordingFailed, "direct-media");
         }
         self.prepare();
         if *file != RecordingFormat::Off {
@@ -318,7 +330,7 @@ impl Serving<'_> {
             self.cx.relay(RelayChange::Speak(self.state.stream, None));
             self.state.is_changed = true;
             if !was_found {
-                self.cx.note("prompt-missing");
+                self.cx.note(CdrEvent::PromptMissing);
             }
         }
     }
@@ -333,17 +345,13 @@ impl Serving<'_> {
         let file = self.state.record.files.iter().find(|it| it.number == number).map(|it| it.is_required);
         match (file, event) {
             (Some(_), AttachmentEvent::Gap(from, to)) => {
-                self.state.note(format!(
-                    "recording-gap:{}.{:03}-{}.{:03}",
-                    from / 1_000,
-                    from % 1_000,
-                    to / 1_000,
-                    to % 1_000
-                ));
+                let seconds = |ms| format!("{}.{:03}", ms / 1_000, ms % 1_000);
+                self.state
+                    .note_with(CdrEvent::RecordingGap, format_args!("{}-{}", seconds(from), seconds(to)));
             }
-            (Some(_), AttachmentEvent::Delayed) => self.state.note("recording-delayed".to_owned()),
+            (Some(_), AttachmentEvent::Delayed) => self.state.note(CdrEvent::RecordingDelayed),
             (Some(is_required), AttachmentEvent::Failed(why)) => {
-                self.state.note(format!("recording-failed:{why}"));
+                self.state.note_with(CdrEvent::RecordingFailed, why);
                 if is_required && event == AttachmentEvent::UNDECODABLE {
                     self.state.lost = Some("recording.required: the audio can't be decoded");
                 } else if is_required {
@@ -358,7 +366,7 @@ impl Serving<'_> {
                 self.attach(number, None);
                 self.state.is_changed = true;
                 if let AttachmentEvent::Failed(why) = event {
-                    self.state.note(format!("stream-failed:{why}"));
+                    self.state.note_with(CdrEvent::StreamFailed, why);
                 }
             }
         }
@@ -409,7 +417,7 @@ impl Serving<'_> {
             return;
         }
         match self.media.is_decodable() {
-            Some(true) if !record.files.is_empty() => self.state.note("recorded".to_owned()),
+            Some(true) if !record.files.is_empty() => self.state.note(CdrEvent::Recorded),
             Some(false) => {
                 let files = record.files.iter().map(|it| it.number);
                 let numbers: Vec<u16> = files.chain(record.listeners.iter().map(|it| it.number)).collect();
@@ -433,10 +441,10 @@ impl Serving<'_> {
         }
         recorders.retain(|it| !it.is_over());
         if recorders.iter().any(Recorder::is_answered) {
-            self.state.note("siprec".to_owned());
+            self.state.note(CdrEvent::Siprec);
         }
         for (leg, why) in failed {
-            self.state.note(format!("siprec-failed:{why}"));
+            self.state.note_with(CdrEvent::SiprecFailed, why);
             self.add_recorder(&leg.party, &leg.fallbacks, (leg.is_required, leg.wants_srtp));
             if leg.is_required
                 && !self

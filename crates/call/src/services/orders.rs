@@ -1,7 +1,7 @@
 //! Carries out the orders of the API that concern a call's audio, and notes every order in the record.
 
 use machine::museum::planted;
-use record::{DoneOrder, Listener, Playing, Side};
+use record::{CdrEvent, DoneOrder, Listener, Playing, Side};
 use trunk::Name;
 use trunk::settings::Dtmf;
 
@@ -45,11 +45,11 @@ impl Serving<'_> {
             }
             Action::Digits(to, digits) => self.state.digits.push((*to, digits.clone())),
             Action::Record(..) if self.media.is_decodable() == Some(false) => {
-                self.state.note("recording-failed:codec".to_owned());
+                self.state.note_with(CdrEvent::RecordingFailed, "codec");
                 return Err(UNDECODABLE);
             }
             Action::Listen(..) if self.media.is_decodable() == Some(false) => {
-                self.state.note("stream-failed:codec".to_owned());
+                self.state.note_with(CdrEvent::StreamFailed, "codec");
                 return Err(UNDECODABLE);
             }
             Action::Record(format, tenant) => self.record_to_file(*format, tenant.as_ref(), false),
@@ -109,7 +109,7 @@ impl Serving<'_> {
         self.state.is_changed = true;
         self.cx.relay(RelayChange::Pause(self.state.stream, is_paused));
         if is_paused {
-            self.state.note("recording-paused".to_owned());
+            self.state.note(CdrEvent::RecordingPaused);
         }
     }
 

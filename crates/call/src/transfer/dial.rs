@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dialog::{Answered, Dialog};
 use env::Sound;
-use record::{AddedLeg, Dialling, Side};
+use record::{AddedLeg, CdrEvent, Dialling, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
 use trunk::{Chosen, Party, TargetSpec};
 
@@ -73,7 +73,8 @@ impl Transferring<'_> {
                 Destination { replaces: Some(replaces), names_call_only: true, ..Destination::default() }
             }
         };
-        self.dial(*side, transferor, &destination).inspect_err(|_| self.cx.note("transfer-refused"))?;
+        self.dial(*side, transferor, &destination)
+            .inspect_err(|_| self.cx.note(CdrEvent::TransferRefused))?;
         self.commit();
         Ok(())
     }
@@ -84,7 +85,7 @@ impl Transferring<'_> {
             return None;
         }
         if self.dial(Side::Ingress, None, &Destination::of(spec, is_restricted)).is_err() {
-            self.cx.note("transfer-refused");
+            self.cx.note(CdrEvent::TransferRefused);
             return Some(Hangup::ours("the second target can't be called"));
         }
         self.transferor_leaves(Side::Ingress);
@@ -162,7 +163,7 @@ impl Transferring<'_> {
             Dialled::Failed(status) => status,
         };
         self.report(status);
-        self.cx.note("transfer-failed");
+        self.cx.note(CdrEvent::TransferFailed);
         if !self.cx.is_answered() {
             return None;
         }

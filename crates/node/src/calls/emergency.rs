@@ -252,6 +252,7 @@ mod tests {
             session_expires: None,
             challenge: None,
             onward: Vec::new(),
+            order: None,
         };
         CallCommand::Change(Change::Attempt(next))
     }

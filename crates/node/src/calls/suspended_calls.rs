@@ -50,7 +50,12 @@ fn must_end(record: &CallRecord, resources: &Resources) -> bool {
     let present = [Side::Ingress, Side::Egress].map(|side| record.party(side));
     let parties = [Some(&record.admit.party), last.map(|it| &it.party)].into_iter().chain(present).flatten();
     let mut trunks = parties.filter_map(Party::trunk).chain(forwarded.map(|it| &it.trunk));
-    trunks.any(|trunk| resources.suspensions().ends_calls_of(trunk))
+    // The tenant pays on if its trunk is deleted during the call.
+    let payers = [record.admit.plan.tenant.as_ref(), forwarded.and_then(|leg| leg.tenant.as_ref())];
+    let suspensions = resources.suspensions();
+    let is_suspended = trunks.any(|trunk| suspensions.ends_calls_of(trunk))
+        || payers.into_iter().flatten().any(|tenant| suspensions.ends_calls_of_tenant(tenant));
+    is_suspended
         && !record.admit.emergency
         && !forwarded.is_some_and(|it| trunk::DialPlan::is_emergency(resources, &it.trunk, &it.called))
 }

@@ -160,6 +160,14 @@ impl Bindings for Located {
         self.cluster.read(cluster::State::live).paused_tenants(call::CallId(call))
     }
 
+    fn deleted_parties(&self, call: u64) -> Vec<trunk::PartyResource> {
+        self.cluster.read(|state| state.deleted_parties(call::CallId(call)).to_vec())
+    }
+
+    fn records_events(&self) -> bool {
+        self.cluster.read(|state| state.version().records_events())
+    }
+
     fn has_codec_capacity(&self) -> bool {
         self.relay.has_codec_capacity()
     }

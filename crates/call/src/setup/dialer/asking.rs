@@ -1,6 +1,6 @@
 //! The target `lookup:`: a web service is sent the facts of the call, and answers with targets or a refusal.
 
-use record::{Attempt, AttemptEnd, Facts, Side};
+use record::{Attempt, AttemptEnd, CdrEvent, Facts, Side};
 use serde::Deserialize;
 use serde_json::json;
 use sip::Message;
@@ -103,7 +103,7 @@ impl Dialer {
         };
         let lists: Vec<_> = routed.targets.iter().take(TARGETS_MAX).map(expand).collect();
         if lists.iter().any(Vec::is_empty) {
-            cx.note("lookup-target-refused");
+            cx.note(CdrEvent::LookupTargetRefused);
         }
         Some(
             lists

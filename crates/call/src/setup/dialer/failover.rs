@@ -3,9 +3,9 @@
 use std::str;
 
 use machine::museum::planted;
-use record::{Attempt, AttemptEnd, Challenged, Change, Side};
+use record::{Attempt, AttemptEnd, CdrEvent, Challenged, Change, Side};
 use sip::{Message, OwnedMessage};
-use trunk::{Party, Target};
+use trunk::{Party, Target, Unfollowed};
 
 use crate::base::identity::Identity;
 use crate::base::scope::{CallTimer, Scope};
@@ -48,7 +48,7 @@ impl Dialer {
     ) -> Option<Verdict> {
         let (number, target) = self.attempt.as_ref().map(|it| (it.number + 1, it.target))?;
         if self.target().is_some_and(|it| it.lookup().is_some()) && status != 404 {
-            cx.note("lookup-failed");
+            cx.note(CdrEvent::LookupFailed);
         }
         let (view, ended) =
             (response.as_deref().map(OwnedMessage::view), AttemptEnd { status, at: cx.wall() });
@@ -236,12 +236,24 @@ impl Dialer {
             }
         }
         Some(followed.map_err(|unfollowed| {
-            if let Some(event) = unfollowed.event() {
+            if let Some(event) = redirect_event(unfollowed) {
                 cx.note(event);
             }
-            let reason = refusal.into_inner().filter(|_| unfollowed == trunk::Unfollowed::Unauthorized);
+            let reason = refusal.into_inner().filter(|_| unfollowed == Unfollowed::Unauthorized);
             reason.unwrap_or_else(|| unfollowed.reason().to_owned()) + &contact
         }))
+    }
+}
+
+/// The event for a redirect that is not followed, unless the settings ask for that.
+const fn redirect_event(unfollowed: Unfollowed) -> Option<CdrEvent> {
+    match unfollowed {
+        Unfollowed::NotWanted => None,
+        Unfollowed::Progressed => Some(CdrEvent::RedirectAfterRinging),
+        Unfollowed::TooManyHops => Some(CdrEvent::RedirectHops),
+        Unfollowed::Untrusted => Some(CdrEvent::RedirectUntrusted),
+        Unfollowed::Unauthorized => Some(CdrEvent::RedirectUnauthorized),
+        Unfollowed::Loop => Some(CdrEvent::RedirectLoop),
     }
 }
 

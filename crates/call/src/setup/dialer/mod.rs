@@ -16,7 +16,7 @@ use dialog::{Dialog, DialogState};
 use env::AudioCodec;
 use machine::WallTime;
 use machine::museum::planted;
-use record::{Admit, Attempt, AttemptEnd, CallRecord, Challenged, Change, Flow, Limited, Side};
+use record::{Admit, Attempt, AttemptEnd, CallRecord, CdrEvent, Challenged, Change, Flow, Limited, Side};
 use sip::{Framing, Message, Method, OwnedMessage};
 use smallvec::SmallVec;
 use transaction::{ClientInput, InviteClient, Output as Tx};
@@ -294,7 +294,7 @@ impl Dialer {
             && let Err(reject) =
                 screening::check_forward(cx.resources(), chosen, cx.routing(&self.admit.facts))
         {
-            cx.note("forward-refused");
+            cx.note(CdrEvent::ForwardRefused);
             return Some(self.refuse(reject::policy(&reject)));
         }
         self.call_target(cx, media, None)
@@ -311,6 +311,7 @@ impl Dialer {
         let target = record.attempts.last()?.target;
         self.admit.plan.targets.get(usize::from(target))?;
         self.open(cx, record.attempt, target, rings.is_some());
+        cx.retain_deleted_parties();
         self.call_target(cx, media, rings)
     }
 
@@ -357,7 +358,7 @@ impl Dialer {
             && !self.admit.emergency
             && cx.is_outside_region(Side::Egress, media.is_anchored())
         {
-            cx.note("outside-region");
+            cx.note(CdrEvent::OutsideRegion);
             return Some(Dialled::Failed(503));
         }
         media.restart();
@@ -394,7 +395,7 @@ impl Dialer {
     ) -> Option<Dialled> {
         let barred = screening::screen_hosts(cx.context(), self.target()?, &mut hops);
         if let Some(barred) = barred {
-            cx.note(&format!("target-refused:{}", barred.word()));
+            cx.note_with(CdrEvent::TargetRefused, barred.word());
         }
         let context = cx.context();
         let leads_nowhere = hops.is_empty() && barred.is_none();

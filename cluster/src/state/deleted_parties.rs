@@ -1,0 +1,63 @@
+//! The deleted trunks and gateways of live calls. A call that is restored after a deletion continues with their settings.
+
+use imbl::OrdMap;
+use record::{CallId, Side};
+use trunk::{Party, PartyResource, Resources};
+
+use super::{LiveCall, LiveCalls};
+
+/// The deleted parties of each call that has any.
+#[derive(Clone, Debug, Default)]
+pub(super) struct DeletedParties(OrdMap<CallId, Vec<PartyResource>>);
+
+impl DeletedParties {
+    /// Those of a call.
+    pub(super) fn of(&self, call: CallId) -> &[PartyResource] {
+        self.0.get(&call).map_or(&[], Vec::as_slice)
+    }
+
+    /// Keeps the parties of live calls that a change from `before` to `after` has deleted.
+    pub(super) fn follow(&mut self, calls: &LiveCalls, before: &Resources, after: &Resources) {
+        // One change either deletes resources or puts them.
+        if after.trunks.len() >= before.trunks.len() && after.gateways.len() >= before.gateways.len() {
+            return;
+        }
+        for call in calls.iter() {
+            for party in parties(call).filter(|party| PartyResource::find(after, party).is_none()) {
+                let Some(resource) = PartyResource::find(before, party) else { continue };
+                let kept = self.0.entry(call.id()).or_default();
+                if !kept.iter().any(|known| known.is_of(party)) {
+                    kept.push(resource);
+                }
+            }
+        }
+    }
+
+    /// Forgets those of a call that has ended.
+    pub(super) fn remove(&mut self, call: CallId) {
+        if self.0.contains_key(&call) {
+            self.0.remove(&call);
+        }
+    }
+
+    pub(super) fn put(&mut self, call: CallId, parties: Vec<PartyResource>) {
+        self.0.insert(call, parties);
+    }
+
+    pub(super) fn into_rows(self) -> impl Iterator<Item = (CallId, Vec<PartyResource>)> + Send {
+        self.0.into_iter()
+    }
+}
+
+/// The parties at the present legs of a call.
+fn parties(call: LiveCall<'_>) -> impl Iterator<Item = &Party> {
+    let parties = match call {
+        LiveCall::Full(record) => [
+            record.party(Side::Ingress),
+            // A flow may be calling a target.
+            record.party(Side::Egress).or_else(|| Some(&record.attempts.last()?.party)),
+        ],
+        LiveCall::Summary(summary) => [Some(&summary.caller), Some(&summary.callee)],
+    };
+    parties.into_iter().flatten()
+}
