@@ -326,6 +326,16 @@ impl Identity {
         result
     }
 
+    /// Runs `work` as if no callee were being tried.
+    pub fn without_callee<T>(&mut self, work: impl FnOnce(&Identity) -> T) -> T {
+        let callee = self.callee.take();
+        let retained = self.release_retained(Side::Egress);
+        let result = work(self);
+        self.callee = callee;
+        self.retain(Side::Egress, retained);
+        result
+    }
+
     /// Keeps what is needed of the admission after the set-up.
     pub fn note_admission(&mut self, admit: &Admit) {
         let caller = Some(&*admit.caller.number).filter(|_| admit.caller.restricted_to.is_none());

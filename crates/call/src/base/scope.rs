@@ -12,21 +12,21 @@ use machine::{Instant, Timers, WallTime};
 use record::{CallCommand, CdrEvent, Change, End, Flow, Mark, Side};
 use sip::OwnedMessage;
 
-use crate::base::hangup::Hangup;
 use crate::base::identity::Identity;
 use crate::base::io::{Event, Output, RelayChange, Remains};
 use crate::wire::reject::Answer;
 use crate::wire::route;
 
-/// The stage of a call.
+/// The stage of a call. It only moves forward, and only `Call` moves it.
 #[derive(Debug)]
 pub(crate) enum Stage {
-    /// `Admit` or `Refuse` is proposed; no response has been sent to the caller. A hangup waits for the commit.
-    Admitting(Option<Box<Hangup>>),
-    /// Callees are being tried.
+    /// `Admit` or `Refuse` is proposed; no response has been sent to the caller.
+    Admitting,
+    /// The caller waits for its final response.
     Trying,
-    /// `Confirm` is proposed. A hangup waits for the commit.
-    Confirming(Option<Box<Hangup>>),
+    /// The `Confirm` that answers the caller is proposed.
+    Confirming,
+    /// The caller is answered, by a callee or by the application. That may go on to call others.
     Answered,
     /// The call has ended, and the relay's statistics are awaited.
     Measuring(Box<End>),
@@ -36,6 +36,21 @@ pub(crate) enum Stage {
     Over,
     /// `Output::Ended` is given.
     Gone,
+}
+
+impl Stage {
+    const fn rank(&self) -> u8 {
+        match self {
+            Stage::Admitting => 0,
+            Stage::Trying => 1,
+            Stage::Confirming => 2,
+            Stage::Answered => 3,
+            // An answered call is `Ending` from its hangup on, and measures in between.
+            Stage::Measuring(_) | Stage::Ending => 4,
+            Stage::Over => 5,
+            Stage::Gone => 6,
+        }
+    }
 }
 
 /// The action that waits for a proposal in flight.
@@ -82,10 +97,6 @@ pub(crate) enum Waiting {
 /// The call's own timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallTimer {
-    /// The target sent no response (`timers.no_response`), or only 100 (`timers.progress`).
-    NoResponse,
-    /// It has rung long enough (`timers.ring`).
-    Ring,
     /// The callee never answered its CANCEL; the caller has waited long enough.
     Cancelled,
     /// The longest that a call may last (`delivery.max_duration`).
@@ -173,30 +184,42 @@ impl Scope {
     }
 
     /// Enters a stage, and gives the one before.
-    pub const fn enter(&mut self, stage: Stage) -> Stage {
+    pub fn enter(&mut self, stage: Stage) -> Stage {
+        assert!(stage.rank() >= self.stage.rank(), "{:?} can't be followed by {stage:?}", self.stage);
         std::mem::replace(&mut self.stage, stage)
     }
 
+    /// Whether the caller waits for its final response, and none is being committed.
     pub const fn is_trying(&self) -> bool {
         matches!(self.stage, Stage::Trying)
     }
 
-    pub const fn is_confirming(&self) -> bool {
-        matches!(self.stage, Stage::Confirming(_))
+    /// Whether an answer is being committed: the first one, or that of a flow's target.
+    pub fn is_confirming(&self) -> bool {
+        match self.stage {
+            Stage::Confirming => true,
+            Stage::Answered => self.has_confirm_in_flight(),
+            _ => false,
+        }
     }
 
-    pub const fn is_answered(&self) -> bool {
-        matches!(self.stage, Stage::Answered)
+    /// Whether the caller is answered, and the other end of its bridge is committed.
+    pub fn is_answered(&self) -> bool {
+        matches!(self.stage, Stage::Answered) && !self.has_confirm_in_flight()
+    }
+
+    fn has_confirm_in_flight(&self) -> bool {
+        self.waiting().any(|waiting| matches!(waiting, Waiting::Confirm))
     }
 
     /// Whether the call is admitted and has not ended.
     pub const fn is_active(&self) -> bool {
-        matches!(self.stage, Stage::Trying | Stage::Confirming(_) | Stage::Answered)
+        matches!(self.stage, Stage::Trying | Stage::Confirming | Stage::Answered)
     }
 
     /// Whether the call has ended, committed or not.
     pub const fn has_ended(&self) -> bool {
-        !self.is_active() && !matches!(self.stage, Stage::Admitting(_))
+        !self.is_active() && !matches!(self.stage, Stage::Admitting)
     }
 
     /// Whether the end is committed.
@@ -286,7 +309,7 @@ impl Scope {
         if planted("ack-before-commit") {
             return false;
         }
-        self.waiting().any(|waiting| matches!(waiting, Waiting::Confirm))
+        self.has_confirm_in_flight()
     }
 
     /// Up to where CSeqs of a side are being reserved.
@@ -346,7 +369,8 @@ impl Scope {
 
     /// Proposes the end, with the events that were noted.
     pub fn propose_end(&mut self, mut end: Box<End>) {
-        (self.stage, end.events) = (Stage::Ending, std::mem::take(&mut self.events));
+        self.enter(Stage::Ending);
+        end.events = std::mem::take(&mut self.events);
         self.propose(Change::End(end), Waiting::End);
     }
 
@@ -383,22 +407,13 @@ impl Scope {
         }
     }
 
-    /// The caller waits for a commit from here on, if it did not already, and for nothing else. When this ends a
+    /// The caller waits for a commit from here on, if it did not already. When this ends a
     /// callee that answered has stopped repeating its 2xx too (RFC 3261 §13.3.1.4).
     pub fn await_commit(&mut self) {
         let until = self.timers.get(CallTimer::Uncommitted).unwrap_or(self.now + self.times().give_up());
-        self.timers.clear_all();
+        self.timers.clear(CallTimer::Cancelled);
+        self.timers.clear(CallTimer::Digits);
         self.timers.set(CallTimer::Uncommitted, until);
-    }
-
-    /// Sets the ring timer to the time that remains (kamailio#4938), but at least T2: a callee that answered during the
-    /// takeover retransmits its 2xx within T2 (RFC 3261 §13.3.1.4), and an INVITE that waits for DNS precedes its
-    /// CANCEL.
-    pub fn keep_ringing(&mut self, rang: Duration) {
-        let earliest = self.now + self.times().t2 + self.times().t1;
-        if let Some(at) = self.timers.get(CallTimer::Ring) {
-            self.timers.set(CallTimer::Ring, at.min(earliest.max(at - rang)));
-        }
     }
 }
 

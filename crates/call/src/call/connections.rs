@@ -221,7 +221,7 @@ impl Call {
         let rings =
             dialer.open_attempt().is_some() && dialer.has_response() && check.attempt == self.cx.attempts();
         let is_cancelled = self.invitation.as_ref().is_some_and(|invitation| invitation.is_cancelled());
-        if !rings || is_cancelled || !self.cx.is_trying() {
+        if !rings || is_cancelled || !dialer.is_calling(&self.cx) {
             return None;
         }
         if matches!(check.next, Next::Send(at) if now < at) {

@@ -86,13 +86,21 @@ impl Call {
         self.cx.context().bindings.paused_tenants(linked.0).iter().any(|it| tenants.contains(it))
     }
 
+    /// Notes a transfer whose attempt was committed, but not its decision. The API repeats the order until it sees that.
+    pub(super) fn restore_order(&mut self, order: u64) {
+        let mut serving = self.begin_services();
+        if !serving.knows(order) {
+            serving.decide(order, "transfer", Ok(()));
+        }
+    }
+
     /// Decides an order of the API. One that comes in the moment of an answer is left to its repetition.
     pub(super) fn control(&mut self, order: &Control) {
         let is_answered = self.dialogs.legs().with_role(Role::Caller).is_some() && self.cx.is_active();
         if !is_answered
             || self.cx.is_confirming()
             || self.invitation.is_some()
-            || self.begin_services().knows(order)
+            || self.begin_services().knows(order.id)
         {
             return;
         }
@@ -104,20 +112,24 @@ impl Call {
                 self.transferring().order(transfer, Some(party), order.tenant.is_some()).map_err(|it| it.text)
             }
             Action::Connect(spec) => {
-                let mut result = Err("no flow or bot has the call any more");
-                self.run(|runner| {
-                    let connected = runner.connect(spec, order.tenant.is_some());
-                    result = connected.as_ref().map(drop).map_err(|why| *why);
-                    connected.ok().flatten()
-                });
-                result.map_err(str::to_owned)
+                let connected = match self.runner() {
+                    Some(mut runner) => runner.connect(order.id, spec, order.tenant.is_some()),
+                    None => Err("no flow or bot has the call any more"),
+                };
+                match connected {
+                    Ok(next) => {
+                        self.run(|_| Some(next));
+                        Ok(())
+                    }
+                    Err(why) => Err(why.to_owned()),
+                }
             }
             _ => {
                 let is_in_menu = self.application.as_ref().is_some_and(|it| !it.has_bot());
                 self.begin_services().carry_out(order, is_in_menu).map_err(str::to_owned)
             }
         };
-        self.begin_services().decide(order, result);
+        self.begin_services().decide(order.id, order.action.word(), result);
     }
 
     /// The first target of a placed call has answered. Its empty leg is transferred to the second one, and acknowledges the 200.

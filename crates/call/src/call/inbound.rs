@@ -178,7 +178,7 @@ impl Call {
             return;
         }
         let Call { cx, media, dialogs, dialer, abandoned, .. } = self;
-        if !dialogs.legs().is_bridged() && dialogs.exchanges().request(index).is_some() {
+        if dialogs.is_early(index) && dialogs.exchanges().request(index).is_some() {
             return self.in_early_dialog(index, |it| it.offer_answered(index, status, message));
         }
         let account = |identity: &Identity, side, is_of_leg: bool, call_id: &[u8]| {
@@ -237,16 +237,6 @@ impl Call {
         let Some(side) = side.filter(|side| self.may_ask(*side, flow)) else { return };
         self.follow_connection(side, flow);
         let is_bye = view.method() == Some(Method::Bye);
-        if side == Side::Ingress && self.dialogs.legs().is_parked() {
-            if !is_bye {
-                // The application is dialling; the caller can retry a session change shortly (RFC 3261 §14.2).
-                let changes = matches!(view.method(), Some(Method::Invite | Method::Update));
-                return self.cx.refuse(&message, flow, &Answer::new(if changes { 491 } else { 200 }, ""));
-            }
-            if let Some(mut it) = self.runner() {
-                it.unpark();
-            }
-        }
         let key = self.cx.transaction_key(&view);
         if self.dialogs.is_repeated(&mut self.cx, key) {
             return;
@@ -286,6 +276,7 @@ impl Call {
         let (view, side) = (request.message.view(), request.side);
         let (reason, has_sdp, is_refer) =
             (reason_lines(&view), description(&view).is_some(), view.method() == Some(Method::Refer));
+        let is_dialling = self.is_dialling();
         let Call { cx, media, dialogs, .. } = self;
         let Some((index, fork, received, meaning)) = dialogs.receive_early(cx, media, request) else {
             return;
@@ -296,7 +287,7 @@ impl Call {
                 self.withdraw();
             }
             // The only fork answered, no copy of its 2xx came through, and it gave up (RFC 3261 §13.3.1.4).
-            Received::Bye if cx.is_trying() && dialogs.early().len() == 1 => self.attempt_failed(408, None),
+            Received::Bye if is_dialling && dialogs.early().len() == 1 => self.attempt_failed(408, None),
             // RFC 5589 §4: a call is transferred once it is established.
             _ if is_refer => dialogs.answer(cx, index, 603),
             Received::Prack => self.in_early_dialog(index, |it| it.receive_prack(index, fork, meaning)),
@@ -427,14 +418,14 @@ impl Call {
         let reason = reason_lines(&cancel.message.view());
         dialogs.open_cancel(cx, cancel);
         match cx.stage() {
-            Stage::Admitting(_) | Stage::Trying => {
+            Stage::Admitting | Stage::Trying => {
                 cx.set_bye_reason(reason);
                 self.withdraw();
             }
             // Answered once the end is committed: a successor that knows of neither would ring on.
             Stage::Measuring(_) | Stage::Ending => {}
             // Too late: the answer stands if it is committed at all, or the call is over (RFC 3261 §9.2).
-            Stage::Confirming(_) | Stage::Answered | Stage::Over | Stage::Gone => {
+            Stage::Confirming | Stage::Answered | Stage::Over | Stage::Gone => {
                 if cx.is_confirming() {
                     invitation.cancel();
                 }

@@ -2,6 +2,7 @@
 
 mod connections;
 mod control;
+mod flow;
 mod inbound;
 mod restore;
 mod ringing;
@@ -29,7 +30,7 @@ use crate::dialogs::deferred::Deferred;
 use crate::dialogs::exchange::Kind;
 use crate::dialogs::message::Verdict;
 use crate::dialogs::{pending_invite, request_order};
-use crate::flow::application::{Application, Next, Runner};
+use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
 use crate::setup::admission;
@@ -62,6 +63,8 @@ pub struct Call {
     deferred: Deferred,
     transfers: Option<Box<Transfers>>,
     services: Option<Box<Services>>,
+    /// A hangup that waits for the commit of the admission or of an answer.
+    postponed: Option<Box<Hangup>>,
     /// Present once a connection was lost.
     connection_checks: Option<Box<ConnectionChecks>>,
 }
@@ -79,7 +82,7 @@ impl Call {
         let screened = admission::screen(&context, wall, &arrival, ports);
         let lookup = Lookup::of(&arrival);
         let Arrival { invite, flow, party, seed, proof, secures, .. } = arrival;
-        let cx = Scope::new(now, wall, Identity::new(context, id, seed, party, flow), Stage::Admitting(None));
+        let cx = Scope::new(now, wall, Identity::new(context, id, seed, party, flow), Stage::Admitting);
         let (used, challenge) = proof.map(|proof| (proof.used, proof.again)).unzip();
         let mut invitation =
             Box::new(Invitation::new(&cx, invite.clone(), flow, challenge.unwrap_or_default()));
@@ -113,19 +116,18 @@ impl Call {
     }
 
     fn empty(cx: Scope, media: Media) -> Call {
-        let (invitation, dialer, application, dialogs, abandoned, deferred, transfers, services) =
-            Default::default();
         Call {
             cx,
-            invitation,
-            dialer,
-            application,
-            dialogs,
-            abandoned,
+            invitation: None,
+            dialer: None,
+            application: None,
+            dialogs: Dialogs::default(),
+            abandoned: Abandoned::default(),
             media,
-            deferred,
-            transfers,
-            services,
+            deferred: Deferred::default(),
+            transfers: None,
+            services: None,
+            postponed: None,
             connection_checks: None,
         }
     }
@@ -214,10 +216,7 @@ impl Call {
             Input::Mark(mark) => Media::record_mark(cx, mark),
             Input::Forged => cx.note(CdrEvent::SrtpForged), // Packets with a wrong tag: the call stays.
             Input::Quality { ingress, egress } => self.measured(ingress, egress),
-            Input::Said(number, was_found) => {
-                self.serving().into_iter().for_each(|mut it| it.played(number, was_found));
-                self.run(|it| it.played(number, was_found));
-            }
+            Input::Said(number, was_found) => self.played(number, was_found),
             Input::Typed(side, digit, ms) => dialogs.send_digit(cx, side.other(), digit, ms),
             Input::Digit(digit) => self.run(|it| it.receive(IvrEvent::Digit(digit))),
             Input::Control(order) => self.control(&order),
@@ -238,11 +237,8 @@ impl Call {
     /// `media.timeout` starts again.
     pub fn heard_again(&mut self, now: Instant) {
         self.media.interrupt_timeout(&mut self.cx, now);
-        let (earliest, timers) = (now + self.cx.times().t2 + self.cx.times().t1, self.cx.timers());
-        for timer in [CallTimer::NoResponse, CallTimer::Ring] {
-            if let Some(at) = timers.get(timer) {
-                timers.set(timer, at.max(earliest));
-            }
+        if let Some(dialer) = &mut self.dialer {
+            dialer.postpone_timers(now + self.cx.times().t2 + self.cx.times().t1);
         }
     }
 
@@ -269,10 +265,13 @@ impl Call {
         }
         self.dialogs.reconnect(&mut self.cx);
         self.dialogs.liveness_timeout(&mut self.cx);
+        if let Some(dialled) =
+            self.dialer.as_mut().and_then(|dialer| dialer.handle_timeout(&mut self.cx, &mut self.media))
+        {
+            self.go_on(Some(dialled), None);
+        }
         while let Some(timer) = self.cx.timers().expired(now) {
             match timer {
-                CallTimer::NoResponse => self.dial(Dialer::unanswered),
-                CallTimer::Ring => self.attempt_failed(408, None),
                 CallTimer::Cancelled => self.conclude_as_cancelled(),
                 CallTimer::MaxDuration => self.hang_up(Hangup::ours("delivery.max_duration")),
                 CallTimer::MediaTimeout => {
@@ -315,7 +314,7 @@ impl Call {
             self.deferred.poll_timeout(),
             self.transfers.as_ref().and_then(|it| it.poll_timeout(&self.cx)),
             self.invitation.as_ref().and_then(|it| it.poll_timeout()),
-            self.dialer.as_ref().and_then(|it| it.invite()?.poll_timeout()),
+            self.dialer.as_ref().and_then(|dialer| dialer.poll_timeout(&self.cx)),
             self.dialogs.poll_timeout(),
             self.abandoned.poll_timeout(),
             self.connection_checks.as_ref().and_then(|checks| checks.poll_timeout()),
@@ -381,11 +380,7 @@ impl Call {
             Waiting::Ports => self.receive_held(),
             Waiting::Mark(mark) => self.media.mark_recorded(&mut self.cx, mark),
             Waiting::Described(again) => self.repeat_ok(*again),
-            Waiting::Ivr if self.cx.is_trying() => {
-                self.cx.timers().clear(CallTimer::Uncommitted);
-                self.leave_attempt();
-                self.run(|it| it.go_on());
-            }
+            Waiting::Ivr if self.cx.is_active() => self.continue_flow(),
             Waiting::Queue if matches!(outcome, Outcome::Limited(_)) => {
                 self.run(|runner| runner.queue_is_full())
             }
@@ -398,30 +393,6 @@ impl Call {
     fn ringing(&mut self) -> Option<Ringing<'_>> {
         let Call { cx, media, dialogs, dialer, invitation, .. } = self;
         Some(Ringing { cx, media, dialogs, dialer: dialer.as_mut()?, invitation: invitation.as_deref_mut() })
-    }
-
-    fn runner(&mut self) -> Option<Runner<'_>> {
-        let Call { cx, media, dialogs, dialer, invitation, application, .. } = self;
-        Some(Runner {
-            app: application.as_mut()?,
-            cx,
-            media,
-            dialogs,
-            dialer,
-            invitation: invitation.as_deref_mut(),
-        })
-    }
-
-    /// Runs one step of the application, and does what it asks for.
-    fn run(&mut self, step: impl FnOnce(&mut Runner<'_>) -> Option<Next>) {
-        match self.runner().and_then(|mut runner| step(&mut runner)) {
-            None => {}
-            Some(Next::Refuse(answer)) => {
-                self.application = None;
-                self.conclude(Verdict::Ours(answer), HangupBy::System);
-            }
-            Some(Next::HangUp) => self.hang_up(Hangup::ours("the flow is over")),
-        }
     }
 
     fn transferring(&mut self) -> Transferring<'_> {
@@ -493,9 +464,6 @@ impl Call {
 
     /// Ends the call on a local decision or a received BYE. Ends already decided are sent at once.
     fn hang_up(&mut self, hangup: Hangup) {
-        if let Some(mut it) = self.runner() {
-            it.unpark();
-        }
         if self.transfers.is_some()
             && hangup.from.is_some_and(|side| self.transferring().transferor_leaves(side))
         {
@@ -503,8 +471,8 @@ impl Call {
         }
         match self.cx.stage() {
             // Wait for the outcome of the proposal in flight before undoing it.
-            Stage::Admitting(_) => drop(self.cx.enter(Stage::Admitting(Some(Box::new(hangup))))),
-            Stage::Confirming(_) => drop(self.cx.enter(Stage::Confirming(Some(Box::new(hangup))))),
+            Stage::Admitting | Stage::Confirming => self.postponed = Some(Box::new(hangup)),
+            Stage::Answered if self.cx.is_confirming() => self.postponed = Some(Box::new(hangup)),
             Stage::Trying => {
                 self.give_up();
                 self.conclude(Verdict::Ours(Answer::new(503, hangup.reason)), hangup.by);
@@ -545,13 +513,13 @@ impl Call {
     }
 
     fn measured(&mut self, ingress: Option<LegQuality>, egress: Option<LegQuality>) {
-        match self.cx.enter(Stage::Ending) {
-            Stage::Measuring(mut end) => {
-                [end.ingress_quality, end.egress_quality] = self.media.scored([ingress, egress]);
-                self.cx.timers().clear(CallTimer::Unmeasured);
-                self.cx.propose_end(end);
-            }
-            other => drop(self.cx.enter(other)),
+        // The statistics may come after the time that they were awaited.
+        if matches!(self.cx.stage(), Stage::Measuring(_))
+            && let Stage::Measuring(mut end) = self.cx.enter(Stage::Ending)
+        {
+            [end.ingress_quality, end.egress_quality] = self.media.scored([ingress, egress]);
+            self.cx.timers().clear(CallTimer::Unmeasured);
+            self.cx.propose_end(end);
         }
     }
 

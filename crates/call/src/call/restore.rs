@@ -66,7 +66,7 @@ impl Call {
                     }
                     call.restore_ringing(time, record, early, *cancelled);
                     call.media.pass_versions(record, time);
-                    call.cx.keep_ringing(time.since(record.moments.attempt));
+                    call.keep_ringing(time, record);
                 }
             }
             Phase::Answered { confirm, acked } => {
@@ -83,6 +83,9 @@ impl Call {
                 call.services =
                     record.services.as_ref().map(|it| Services::restore(&call.cx, &call.media, it, time));
                 call.serving().into_iter().for_each(|mut it| it.resume());
+                if let Some(order) = record.order {
+                    call.restore_order(order);
+                }
                 call.restore_answered_application(time, record, *acked);
             }
         }
@@ -205,10 +208,20 @@ impl Call {
             runner.begin_step_again(record);
         } else if !runner.app.is_connecting() {
             self.run(|it| it.receive(IvrEvent::Begun));
-        } else if runner.park().is_some() {
-            self.dialer.iter_mut().for_each(|dialer| dialer.restore(record));
+        } else if runner.cx.is_answered() {
+            runner.play_ringing_tone();
+            self.open_dialer();
+            let dialer = self.dialer.as_mut().expect("it was just made");
+            self.application.as_ref().expect("it is dialling").configure(dialer);
+            dialer.restore(record);
             self.resume_attempt(record, None);
-            self.cx.keep_ringing(time.since(record.moments.attempt));
+            self.keep_ringing(time, record);
+        }
+    }
+
+    fn keep_ringing(&mut self, time: ClusterTime, record: &CallRecord) {
+        if let Some(dialer) = &mut self.dialer {
+            dialer.keep_ringing(&self.cx, time.since(record.moments.attempt));
         }
     }
 

@@ -12,8 +12,7 @@ use crate::base::io::{Event, Findings, HostFailure};
 use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
 use crate::call::Call;
 use crate::dialogs::message::Verdict;
-use crate::flow::application::Application;
-use crate::flow::ivr::IvrEvent;
+
 use crate::media::Media;
 use crate::setup::admission::record_answer_tag;
 use crate::setup::dialer::{Dialer, Dialled};
@@ -22,6 +21,11 @@ use crate::wire::reject;
 use crate::wire::reject::Answer;
 
 impl Call {
+    /// Whether targets are being called, for the caller's INVITE or for a flow.
+    pub(super) fn is_dialling(&self) -> bool {
+        self.dialer.as_ref().is_some_and(|dialer| dialer.is_calling(&self.cx))
+    }
+
     fn is_cancelled(&self) -> bool {
         self.invitation.as_ref().is_some_and(|it| it.is_cancelled())
     }
@@ -55,7 +59,7 @@ impl Call {
         let Call { cx, invitation: Some(invitation), .. } = self else { return };
         cx.timers().clear(CallTimer::Uncommitted);
         cx.report(Event::Admitted);
-        let before = cx.enter(Stage::Trying);
+        cx.enter(Stage::Trying);
         cx.propose_first_events();
         if let Some(verdict) = invitation.verdict() {
             // The commit was overdue, and the caller has been sent a failure response.
@@ -64,12 +68,10 @@ impl Call {
             return self.end(status, reason, HangupBy::System, None);
         }
         invitation.send_provisional(cx, 100);
-        match before {
+        match self.postponed.take() {
             // The CANCEL overtook the commit: no INVITE goes out at all (RFC 3261 §9.2).
             _ if invitation.is_cancelled() => self.conclude_as_cancelled(),
-            Stage::Admitting(Some(hangup)) => {
-                self.conclude(Verdict::Ours(Answer::new(503, hangup.reason)), hangup.by)
-            }
+            Some(hangup) => self.conclude(Verdict::Ours(Answer::new(503, hangup.reason)), hangup.by),
             _ if self.dialer.as_mut().is_some_and(|it| it.look_up(cx, |it| it.admitted(target))) => {}
             _ => self.start_attempt(target),
         }
@@ -127,29 +129,6 @@ impl Call {
                 Dialled::Flow => self.begin_application(),
             }
         }
-    }
-
-    /// Starts the IVR flow or the voice bot that is the granted target.
-    fn begin_application(&mut self) {
-        let Call { cx, dialogs, application, dialer: Some(dialer), .. } = self else { return };
-        // No channel limit bounds such callers. A bot that a flow calls has passed this check with its flow.
-        if let Some(target) = dialer.target()
-            && target.slots.is_empty()
-            && (application.is_none() || target.flow().is_some())
-            && !cx.context().bindings.has_waiting_room(target.party.name())
-        {
-            cx.note(CdrEvent::WaitingShareUsed);
-            return self.attempt_failed(503, None);
-        }
-        let Some(begun) = Application::begin(cx, dialer, application.as_deref()) else {
-            return self.attempt_failed(503, None);
-        };
-        *application = Some(Box::new(begun));
-        dialer.end_attempt(dialogs);
-        self.run(|it| {
-            it.unpark();
-            it.receive(IvrEvent::Begun)
-        });
     }
 
     fn attempt_answered(&mut self, status: u16, message: OwnedMessage, flow: Flow) {
@@ -212,12 +191,15 @@ impl Call {
         if planted("invite-before-attempt") && matches!(outcome, Outcome::Target(_)) {
             return;
         }
-        self.application.iter_mut().for_each(|it| it.set_limited(matches!(outcome, Outcome::Limited(_))));
+        if let Some(application) = &mut self.application {
+            let limit = if let Outcome::Limited(limited) = &outcome { Some(limited.kind) } else { None };
+            application.attempt_decided(&mut self.cx, limit);
+        }
         let was_redirected = self.dialer.as_ref().is_some_and(|it| it.was_redirected());
         self.leave_attempt();
         self.dialogs.answer_left_callee(&mut self.cx);
         // The end may have been decided meanwhile.
-        let Some(dialer) = self.dialer.as_mut().filter(|_| self.cx.is_trying()) else { return };
+        let Some(dialer) = self.dialer.as_mut().filter(|dialer| dialer.is_calling(&self.cx)) else { return };
         self.cx.timers().clear(CallTimer::Uncommitted);
         match outcome {
             Outcome::Target(target) => {
@@ -250,11 +232,16 @@ impl Call {
     /// Proposes the end of an unanswered call; `verdict` is sent to the caller after the commit. If the application is
     /// dialling, it goes on instead.
     pub(super) fn conclude(&mut self, verdict: Verdict, by: HangupBy) {
-        let may_go_on = self.cx.is_trying() && !self.is_cancelled();
-        if let Some(mut runner) = self.runner().filter(|it| may_go_on && it.app.is_connecting()) {
-            return runner.unconnected();
+        let is_step = self.application.as_ref().is_some_and(|application| application.is_connecting());
+        if is_step && self.is_dialling() && !self.is_cancelled() {
+            self.dialer.as_mut().expect("it is dialling").fail(&self.cx, None);
+            return self.runner().expect("it has an application").unconnected();
         }
-        let Some(invitation) = self.invitation.as_mut().filter(|_| !self.cx.has_ended()) else { return };
+        // The end is decided already, or the failure of a flow's step is being committed.
+        let Some(invitation) = &mut self.invitation else { return };
+        if self.cx.has_ended() {
+            return;
+        }
         let (status, reason) = (verdict.status(), verdict.reason());
         invitation.decide(verdict);
         self.cx.await_commit();
@@ -309,7 +296,7 @@ impl Call {
                 dialer.fail(cx, Some(Box::new(ok)));
                 return;
             }
-            _ if !cx.is_trying() => return,
+            _ if !dialer.is_calling(cx) => return,
             // CANCEL and 200 crossed (RFC 3261 §9.1).
             _ if is_cancelled => (reject::cancelled(), HangupBy::Caller),
             _ if !dialogs.early().may_answer(&ok.view()) => return dialer.hold(ok, flow),
@@ -319,7 +306,7 @@ impl Call {
             },
         };
         if let Some(dialer) = &mut self.dialer {
-            dialer.fail(&mut self.cx, Some(Box::new(ok)));
+            dialer.fail(&self.cx, Some(Box::new(ok)));
         }
         self.conclude(Verdict::Ours(answer), by);
     }
@@ -333,6 +320,7 @@ impl Call {
         if early.answered != Answered::Success {
             return Ok(());
         }
+        let is_outdated = media.is_offer_outdated();
         let is_told = dialogs.early().get(Side::Ingress, early.index).is_some_and(Dialog::has_exchanged);
         let agreed =
             media.agree(cx, &early, ok, is_told).ok_or("the callee's session description is unusable")?;
@@ -351,7 +339,11 @@ impl Call {
         }
         record_answer_tag(cx, ok);
         crate::dialogs::connected::note(cx, ok, Side::Egress);
-        dialogs.propose_confirm(cx, media, dialer.attempt().unwrap_or_default(), ok.status().unwrap_or(200));
+        let attempt = dialer.attempt().expect("its INVITE is answered");
+        if is_outdated && cx.context().bindings.has_numbered_fields() {
+            self.transferring().renegotiate_later(Side::Egress);
+        }
+        self.propose_confirm(attempt, ok.status().unwrap_or(200));
         if planted("answer-before-commit") {
             self.send_ok();
         }
@@ -359,6 +351,15 @@ impl Call {
             self.acknowledge_callee(&Bytes::new());
         }
         Ok(())
+    }
+
+    /// Proposes the answer of a callee or of the application, whose end of the bridge is in place.
+    pub(super) fn propose_confirm(&mut self, attempt: u16, status: u16) {
+        self.dialer.as_mut().expect("an answer ends the dialling").finish();
+        if self.cx.is_trying() {
+            self.cx.enter(Stage::Confirming);
+        }
+        self.dialogs.propose_confirm(&mut self.cx, &self.media, attempt, status);
     }
 
     fn send_ok(&mut self) {
@@ -370,9 +371,10 @@ impl Call {
     pub(super) fn confirmed(&mut self) {
         let Call { cx, media, dialogs, application, dialer, .. } = self;
         // If the commit was overdue, the caller has a failure response and the `End` follows.
-        let Some(Stage::Confirming(hangup)) = cx.is_confirming().then(|| cx.enter(Stage::Answered)) else {
+        if cx.has_ended() {
             return;
-        };
+        }
+        cx.enter(Stage::Answered);
         cx.timers().clear(CallTimer::Uncommitted);
         let mut left = application.take_if(|_| !dialogs.legs().has_application());
         left.iter_mut().for_each(|it| it.stop_playback(cx));
@@ -397,7 +399,7 @@ impl Call {
             }
             Some(_) => self.send_ok(),
         }
-        match hangup {
+        match self.postponed.take() {
             Some(hangup) => self.hang_up(*hangup),
             None => self.start_recordings(),
         }
@@ -426,8 +428,7 @@ impl Call {
         }
         self.go_on(None, None);
         let expires = self.invitation.as_mut().is_some_and(|it| it.expires(self.cx.now()));
-        if expires && matches!(self.cx.stage(), Stage::Admitting(_) | Stage::Trying) && self.dialer.is_some()
-        {
+        if expires && matches!(self.cx.stage(), Stage::Admitting | Stage::Trying) && self.dialer.is_some() {
             self.withdraw();
         }
     }
@@ -448,15 +449,16 @@ impl Call {
         };
         match (self.cx.stage(), &mut self.invitation) {
             // If the admission commits later, the caller is gone and no callee may ring.
-            (Stage::Admitting(_), Some(invitation)) if invitation.verdict().is_none() => {
+            (Stage::Admitting, Some(invitation)) if invitation.verdict().is_none() => {
                 invitation.decide(Verdict::Ours(answer))
             }
-            // The application has answered the caller, who gets BYE.
-            (Stage::Trying | Stage::Confirming(_), None) => {
-                self.cx.enter(Stage::Answered);
-                self.hang_up(Hangup::ours("no quorum"));
+            // A flow was dialling for the answered caller, who gets BYE.
+            (Stage::Answered, _) => {
+                let hangup =
+                    self.postponed.take().map_or_else(|| Hangup::ours("no quorum"), |hangup| *hangup);
+                self.end_answered(hangup);
             }
-            (Stage::Trying | Stage::Confirming(_), Some(_)) => {
+            (Stage::Trying | Stage::Confirming, Some(_)) => {
                 self.application = None;
                 if self.cx.is_confirming() {
                     // The callee's 2xx is known by the leg from here on. Its ACK waits for the commit (RFC 3261 §15).

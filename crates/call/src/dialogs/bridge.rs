@@ -14,7 +14,7 @@ use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::dialogs::exchange::{Asked, Client, Exchange, Fired, Incoming, Kind, Reply, Response, Sent, Step};
 use crate::dialogs::invite::start_cancel;
-use crate::dialogs::leg::Role;
+
 use crate::dialogs::message::{Request, reason_lines, sdp_body};
 use crate::dialogs::{Dialogs, Queued};
 use crate::dialogs::{connected, pending_invite};
@@ -81,7 +81,9 @@ impl Dialogs {
                 self.answer(cx, index, 200);
             }
             Ok(_) if method == Method::Refer && cx.may_transfer(side) => return Some(Served::Refer(index)),
-            Ok(_) if !cx.serves(&view) => self.answer(cx, index, 405),
+            // The settings of a target that rings do not concern the caller's dialog with the application.
+            Ok(_) if self.legs.has_application() && !cx.is_served(side, &view) => self.answer(cx, index, 405),
+            Ok(_) if !self.legs.has_application() && !cx.serves(&view) => self.answer(cx, index, 405),
             Ok(Received::Invite { .. } | Received::Update { .. }) if self.is_refresh(media, side, &view) => {
                 self.refresh_locally(cx, media, index);
                 let lines = connected::note(cx, &view, side);
@@ -339,6 +341,7 @@ impl Dialogs {
     /// Resumes an exchange whose step is committed.
     pub fn recorded(&mut self, cx: &mut Scope, media: &mut Media, number: u32) -> Option<Recorded> {
         let (index, awaited_ack) = (self.exchanges.find(number)?, self.awaits_ack());
+        let is_early = self.is_early(index);
         let exchange = self.exchanges.get_mut(index)?;
         let (near, sent) = (exchange.asked.as_ref().map(|it| it.side), exchange.sent.as_ref());
         let (far, is_delayed) =
@@ -348,7 +351,7 @@ impl Dialogs {
             Step::Refreshed => {
                 self.respond_ok(cx, index, None);
                 let internal = near.filter(|side| cx.is_internal(*side));
-                if internal.is_some() || self.legs.has_application() {
+                if internal.is_some() || (self.legs.has_application() && !is_early) {
                     self.relay_answered(cx, media);
                 }
                 // The other call has moved, and the response has this one's address.
@@ -367,7 +370,7 @@ impl Dialogs {
                 }
                 self.respond_ok(cx, index, Some(&response.view()));
             }
-            Step::Answering(sdp) if !self.legs.is_bridged() => {
+            Step::Answering(sdp) if is_early => {
                 return Some(Recorded::Early(index, Some(sdp)));
             }
             Step::Answering(sdp) => {
@@ -376,10 +379,10 @@ impl Dialogs {
             }
         }
         let is_acknowledged = awaited_ack && !self.awaits_ack();
-        if self.legs.is_bridged() {
-            is_acknowledged.then_some(Recorded::Acknowledged)
-        } else {
+        if is_early {
             Some(Recorded::Early(index, None))
+        } else {
+            is_acknowledged.then_some(Recorded::Acknowledged)
         }
     }
 
@@ -429,8 +432,7 @@ impl Dialogs {
         };
         let (index, draw) =
             (self.exchanges.iter().position(|it| it.asked.as_deref().is_some_and(is_its))?, cx.draw());
-        // By its role: a flow may have begun to dial since the 2xx, which takes the caller out of the bridge.
-        if let Some(leg) = self.legs.with_role_mut(Role::of(side)) {
+        if let Some(leg) = self.legs.get_mut(side) {
             // The dialog rejects a stray ACK without changing state.
             let _ = leg.dialog.receive_request(&ack, !answer.is_empty(), draw);
         }
@@ -444,7 +446,7 @@ impl Dialogs {
         };
         asked.server.handle(cx.now(), ServerInput::Ack);
         asked.ok.iter_mut().for_each(|ok| ok.handle(cx.now(), ServerInput::Ack));
-        if is_owed && asked.ok.is_some() && !matches!(step, Step::Answering(_)) && cx.is_answered() {
+        if is_owed && asked.ok.is_some() && !matches!(step, Step::Answering(_)) && cx.is_active() {
             media.received(side, &answer);
             let waiting =
                 self.await_step(index, Step::Answering(Bytes::copy_from_slice(&answer)), Bytes::new());

@@ -220,8 +220,8 @@ pub(crate) enum End {
     Application,
 }
 
-/// The answered legs of a call. Requests and media pass between the two ends of the bridge. There is no bridge while
-/// callees are tried; a caller that the application has answered then waits in the list.
+/// The answered legs of a call. Requests and media pass between the two ends of the bridge. There is no bridge until
+/// the caller is answered.
 #[derive(Debug, Default)]
 pub(crate) struct Legs {
     list: Vec<Leg>,
@@ -247,17 +247,8 @@ impl Legs {
         self.bridge = self.with_role(Role::Caller).map(|leg| Sides { ingress: End::Leg(leg.id), egress });
     }
 
-    pub const fn unbridge(&mut self) {
-        self.bridge = None;
-    }
-
     pub const fn is_bridged(&self) -> bool {
         self.bridge.is_some()
-    }
-
-    /// Whether the caller is answered, and waits while the application dials.
-    pub fn is_parked(&self) -> bool {
-        !self.is_bridged() && self.with_role(Role::Caller).is_some()
     }
 
     pub fn has_application(&self) -> bool {

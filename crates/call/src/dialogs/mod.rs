@@ -37,7 +37,7 @@ use trunk::Hop;
 
 use crate::base::hangup::Hangup;
 use crate::base::identity::Identity;
-use crate::base::scope::{Scope, Stage, Waiting};
+use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::early_dialogs::EarlyDialogs;
 use crate::dialogs::exchange::{Exchange, Exchanges};
 use crate::dialogs::leg::{Ack, End, Leg, Legs, Role};
@@ -109,7 +109,9 @@ impl Dialogs {
     /// Bridges the caller to a callee, or to the application. A caller that is answered already keeps its leg.
     /// `is_delayed`: the callee has made the offer.
     pub fn connect(&mut self, cx: &mut Scope, caller: Leg, callee: Option<Leg>, is_delayed: bool) {
-        if !self.legs.is_parked() {
+        if self.legs.is_bridged() {
+            assert!(self.legs.has_application(), "only the application gives its place to a callee");
+        } else {
             self.legs.add(caller);
         }
         let end = callee.map_or(End::Application, |mut callee| {
@@ -152,6 +154,14 @@ impl Dialogs {
 
     pub const fn exchanges(&self) -> &Exchanges {
         &self.exchanges
+    }
+
+    /// Whether an exchange is in an early dialog: on a side that has no leg yet.
+    pub fn is_early(&self, index: usize) -> bool {
+        let Some(exchange) = self.exchanges.get(index) else { return false };
+        let sides =
+            [exchange.asked.as_ref().map(|asked| asked.side), exchange.sent.as_ref().map(|sent| sent.side)];
+        sides.into_iter().flatten().any(|side| self.legs.get(side).is_none())
     }
 
     fn has_ack(&self, side: Side, ack: Ack) -> bool {
@@ -262,11 +272,12 @@ impl Dialogs {
             }
             Some(state)
         };
-        let Some((ingress, far)) = state(Side::Ingress).zip(media.described(Side::Egress)) else { return };
+        let ingress = state(Side::Ingress).expect("the caller is bridged");
+        let far = media.described(Side::Egress).expect("the answer is agreed");
         let application = || ingress.of_application(&cx.egress_call_id(attempt), &far.ours, &far.theirs);
         let (egress, delayed_offer) = (state(Side::Egress).unwrap_or_else(application), self.is_delayed());
         let confirm = Confirm { attempt, status, ingress, egress, delayed_offer, answered_at: cx.wall() };
-        cx.enter(Stage::Confirming(None));
+
         cx.await_commit();
         cx.propose(Change::Confirm(Box::new(confirm)), Waiting::Confirm);
     }

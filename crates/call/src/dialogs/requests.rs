@@ -232,7 +232,7 @@ impl Dialogs {
     ) -> Option<()> {
         let exchange = self.exchanges.get(index).filter(|exchange| exchange.kind != Kind::Cancel)?;
         let (number, sent) = (exchange.number, exchange.sent.as_ref()?);
-        let (side, is_bridged) = (sent.side, self.legs.is_bridged());
+        let (side, is_bridged) = (sent.side, self.legs.get(sent.side).is_some());
         let leg = self.legs.get_mut(side).map(Leg::dialog_mut).filter(|dialog| dialog.owns(response));
         let is_of_leg = leg.is_some();
         let mut dialog = leg.or_else(|| self.early.forks.iter_mut().find(|dialog| dialog.owns(response)));

@@ -1,7 +1,8 @@
 //! The IVR as a call's application: applies the actions of its steps to the call.
 //!
 //! Until the IVR answers, the caller waits as for any callee. From then on its leg is bridged to the application. To
-//! connect the caller, the application starts a dialer; the callee that answers takes its place on the bridge.
+//! connect the caller, the application asks the call for a dialer. It goes on serving the caller's requests until a callee
+//! answers and takes its place on the bridge.
 
 use crate::flow::bot::Bot;
 use crate::flow::queue::Wait;
@@ -12,14 +13,14 @@ use bytes::Bytes;
 use env::Sound;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
-use record::{Admit, AttemptEnd, CallRecord, CdrEvent, Change, IvrState, Phase, Side};
-use sip::{Framing, Method, OwnedMessage};
+use record::{Admit, Attempt, AttemptEnd, CallRecord, CdrEvent, Change, IvrState, LimitedBy, Phase, Side};
+use sip::Method;
 use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
 
 use crate::base::io::RelayChange;
-use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
+use crate::base::scope::{CallTimer, Scope, Waiting};
 use crate::dialogs::Dialogs;
-use crate::dialogs::leg::{End, Leg, Role};
+use crate::dialogs::leg::Leg;
 use crate::flow::ivr::{Act, Ivr, IvrEvent};
 use crate::flow::session;
 use crate::media::digits::digit_in;
@@ -35,7 +36,7 @@ use crate::wire::reject::Answer;
 const REPEATED: Duration = Duration::from_secs(1);
 
 /// Stands for the attempt in what is derived from one, where the application answers.
-const NO_ATTEMPT: u16 = u16::MAX;
+pub(crate) const NO_ATTEMPT: u16 = u16::MAX;
 
 /// The application of a call.
 #[derive(Debug)]
@@ -73,27 +74,26 @@ impl Application {
         let bot = target.stream().and(dialer.target_index()).map(|target| Bot { target, attached: None });
         let ivr = if bot.is_some() {
             let mut ivr = before.map_or_else(|| Ivr::without_flow(owner), |it| it.ivr.clone());
-            (ivr.state.connecting, ivr.state.queue) = (true, None);
+            ivr.state.connecting = true;
+            ivr.state.queue = None;
+            ivr.state.offer = None;
             ivr
         } else {
             Ivr::begin(cx.resources().flows.get(target.flow()?)?, owner, before.map(|it| &it.ivr))?
         };
-        let (answered, playback) = (before.and_then(|it| it.answered), before.and_then(|it| it.playback));
-        let (recorded, ended, next, played, wait, was_limited, again) = Default::default();
-        let admit = dialer.admit().clone();
         Some(Application {
             ivr,
-            recorded,
-            admit,
-            answered,
-            playback,
-            ended,
-            next,
-            played,
+            recorded: None,
+            admit: dialer.admit().clone(),
+            answered: before.and_then(|app| app.answered),
+            playback: before.and_then(|app| app.playback),
+            ended: None,
+            next: None,
+            played: Duration::ZERO,
             bot,
-            wait,
-            was_limited,
-            again,
+            wait: None,
+            was_limited: false,
+            again: None,
         })
     }
 
@@ -125,12 +125,22 @@ impl Application {
         })
     }
 
+    /// The admission, with every target that has been dialled.
+    pub const fn admit(&self) -> &Arc<Admit> {
+        &self.admit
+    }
+
+    /// The SDP from which the current targets are offered theirs, if the caller's has changed since.
+    pub fn earlier_offer(&self) -> Option<Bytes> {
+        self.ivr.state.offer.clone()
+    }
+
     /// Gives a dialer the rules of the current step.
     pub fn configure(&self, dialer: &mut Dialer) {
         dialer.set_rules(self.ivr.ring(), self.hunt());
     }
 
-    fn hunt(&self) -> Option<Hunt> {
+    pub fn hunt(&self) -> Option<Hunt> {
         if planted("longest-wait-ignored-while-ringing") {
             return self.ivr.is_at_step().then_some(Hunt { deadline: None });
         }
@@ -162,9 +172,15 @@ impl Application {
         &self.ivr.state.owner
     }
 
-    /// Notes whether the proposed attempt was refused by a limit.
-    pub const fn set_limited(&mut self, was_limited: bool) {
-        self.was_limited = was_limited;
+    /// Notes the limit that has refused the proposed attempt, if any.
+    pub fn attempt_decided(&mut self, cx: &mut Scope, limit: Option<LimitedBy>) {
+        self.was_limited = limit.is_some();
+        // Waiting for a channel is what a queue is for.
+        if let Some(limit) = limit
+            && (limit != LimitedBy::Concurrent || self.ivr.state.queue.is_none())
+        {
+            cx.note_with(CdrEvent::FlowLimited, limit.word());
+        }
     }
 
     /// The next deadline of a caller that waits in a queue.
@@ -179,7 +195,9 @@ impl Application {
 
     /// Stops playback, because the callee sends early media or has answered.
     pub fn stop_playback(&mut self, cx: &mut Scope) {
-        self.wait.iter_mut().for_each(|wait| wait.is_silent = true);
+        if let Some(wait) = &mut self.wait {
+            wait.is_silent = true;
+        }
         if let Some((stream, _)) = self.playback {
             cx.relay(RelayChange::Speak(stream, None));
         }
@@ -193,6 +211,10 @@ pub(crate) enum Next {
     Refuse(Answer),
     /// End the answered call.
     HangUp,
+    /// Commit the application's answer to the caller.
+    Confirm,
+    /// Propose this attempt. Each target rings for so long, or else for its own `timers.ring`.
+    Dial(Box<Attempt>, Option<Duration>),
 }
 
 /// The application with the parts of the call that its actions change.
@@ -202,13 +224,19 @@ pub(crate) struct Runner<'a> {
     pub media: &'a mut Media,
     pub dialogs: &'a mut Dialogs,
     pub invitation: Option<&'a mut Invitation>,
-    pub dialer: &'a mut Option<Box<Dialer>>,
+    pub dialer: Option<&'a Dialer>,
 }
 
 impl Runner<'_> {
     /// Passes an event to the IVR, and commits its progress lazily.
     pub fn receive(&mut self, event: IvrEvent) -> Option<Next> {
         if self.app.next.is_some() || !(self.cx.is_trying() || self.cx.is_answered()) {
+            return None;
+        }
+        // The step stays as it is while its target rings.
+        if self.app.is_connecting()
+            && matches!(event, IvrEvent::Digit(_) | IvrEvent::Played | IvrEvent::Silence)
+        {
             return None;
         }
         if self.app.bot.is_some() || self.app.again.is_some() {
@@ -266,7 +294,11 @@ impl Runner<'_> {
         }
         match act {
             Act::Wait => {}
-            Act::Answer => return self.answer().err().map(Next::Refuse),
+            Act::Answer if self.cx.is_trying() => {
+                return Some(self.answer().map_or_else(Next::Refuse, |()| Next::Confirm));
+            }
+            // The caller is answered, and its ACK is awaited.
+            Act::Answer => {}
             Act::Play(name) => self.play(Sound::Prompt {
                 name,
                 tenant: self.tenant(),
@@ -299,15 +331,11 @@ impl Runner<'_> {
         None
     }
 
-    /// Proposes the answer to the caller. Its 200 is sent after the commit.
+    /// Bridges the caller to the application. Its 200 is sent after the commit.
     fn answer(&mut self) -> Result<(), Answer> {
-        let Runner { cx, media, dialogs, invitation: Some(invitation), dialer: Some(dialer), .. } = self
-        else {
-            return Ok(());
-        };
-        if !cx.is_trying() {
-            return Ok(());
-        }
+        let Runner { cx, media, dialogs, invitation, dialer, .. } = self;
+        let invitation = invitation.as_mut().expect("an unanswered call has its INVITE");
+        let dialer = dialer.expect("an unanswered call has its dialer");
         cx.forget_callee();
         dialogs.clear_early();
         media.restart();
@@ -321,40 +349,71 @@ impl Runner<'_> {
         invitation.prepare_ok(invitation.own_ok(cx, 200, dialog.state(), &ours));
         dialogs.connect(cx, Leg::new(Side::Ingress, dialog, invitation.flow()), None, false);
         media.agree_on(Described::new(ours, offer), own);
-        dialogs.propose_confirm(cx, media, NO_ATTEMPT, 200);
+
         Ok(())
     }
 
     /// Answers a request of the caller: a change of the session after its commit, any other at once.
     pub fn serve(&mut self, index: usize) -> Option<Next> {
-        let Runner { cx, media, dialogs, .. } = self;
-        let request = dialogs.exchanges().request(index)?.1.clone();
-        let (method, offer) = (request.view().method()?, described(&request));
-        if !matches!(method, Method::Invite | Method::Update) {
-            dialogs.answer(cx, index, 200);
-            return self.receive(IvrEvent::Digit(digit_in(&request.view())?.0));
+        let request =
+            self.dialogs.exchanges().request(index).expect("the request has just arrived").1.clone();
+        if matches!(request.view().method(), Some(Method::Invite | Method::Update)) {
+            self.change_session(index, &described(&request));
+            return None;
         }
-        match session::negotiate(cx, media, &offer) {
-            Ok((ours, own)) => {
+        self.dialogs.answer(self.cx, index, 200);
+        let (digit, ms) = digit_in(&request.view())?;
+        if let Some(Bot { attached: Some((stream, _)), .. }) = self.app.bot {
+            self.cx.relay(RelayChange::Press(stream, Side::Ingress, digit, ms));
+            return None;
+        }
+        self.receive(IvrEvent::Digit(digit))
+    }
+
+    fn change_session(&mut self, index: usize, offer: &Bytes) {
+        let Runner { cx, media, .. } = self;
+        let negotiated = cx.without_callee(|identity| {
+            media.without_callee(|media| {
+                let (ours, own) = session::negotiate(identity, media, offer)?;
                 media.sent(Side::Ingress, ours);
-                media.received(Side::Ingress, &offer);
+                media.received(Side::Ingress, offer);
                 media.sent(Side::Egress, own.ours);
                 media.received(Side::Egress, &own.theirs);
-                dialogs.refresh_locally(cx, media, index);
-            }
-            Err(answer) => dialogs.refuse(cx, index, &answer),
+                Ok(())
+            })
+        });
+        if let Err(answer) = negotiated {
+            return self.dialogs.refuse(self.cx, index, &answer);
         }
-        None
+        // A successor must repeat the INVITE to a ringing target with the offer that it had.
+        if let Some(earlier) = self.media.outdate_offers()
+            && self.app.ivr.state.offer.is_none()
+            && self.app.is_connecting()
+            && self.cx.context().bindings.records_events()
+        {
+            self.app.ivr.state.offer = Some(earlier);
+            self.record(Waiting::Lazy);
+        }
+        self.dialogs.refresh_locally(self.cx, self.media, index);
     }
 
     /// The tenant whose prompts take precedence.
     pub(super) fn tenant(&self) -> Option<String> {
-        Some(self.cx.resources().trunks.get(self.app.owner())?.tenant.as_ref()?.to_string())
+        Some(self.cx.trunk(self.app.owner())?.tenant.as_ref()?.to_string())
     }
 
     /// Takes the caller to a target that the API names. If that does not answer, the next step follows.
-    pub fn connect(&mut self, spec: &TargetSpec, is_restricted: bool) -> Result<Option<Next>, &'static str> {
-        if !self.cx.is_answered() || !self.app.ivr.answered || self.app.next.is_some() {
+    pub fn connect(
+        &mut self,
+        order: u64,
+        spec: &TargetSpec,
+        is_restricted: bool,
+    ) -> Result<Next, &'static str> {
+        if !self.cx.is_answered()
+            || !self.app.ivr.answered
+            || self.dialer.is_some()
+            || self.app.next.is_some()
+        {
             return Err("a target is being called; try again in a moment");
         }
         let targets = Chosen { spec, is_restricted }.targets(self.cx.resources(), &self.in_flow(false));
@@ -363,9 +422,13 @@ impl Runner<'_> {
         }
         self.leave_bot();
         self.cx.timers().clear(CallTimer::Digits);
-        (self.app.ivr.state.connecting, self.app.ivr.state.queue, self.app.wait) = (true, None, None);
+        self.app.ivr.state.connecting = true;
+        self.app.ivr.state.queue = None;
+        self.app.wait = None;
         self.record(Waiting::Lazy);
-        Ok(self.dial(targets, None))
+        let order = self.cx.context().bindings.records_events().then_some(order);
+        let attempt = Attempt { order, ..self.attempt_at(targets) };
+        Ok(self.begin_dialling(attempt, None))
     }
 
     /// The context that decides where the IVR may route the call.
@@ -391,62 +454,43 @@ impl Runner<'_> {
             self.cx.note(CdrEvent::FlowWithoutTarget);
             return self.receive(IvrEvent::Unconnected);
         }
-        let ended = AttemptEnd { status: if self.cx.is_answered() { 200 } else { 302 }, at: self.cx.wall() };
-        self.park();
-        let dialer = self.dialer.as_mut()?;
-        dialer.set_rules(ring, self.app.hunt());
-        dialer.propose_targets(self.cx, targets, self.app.ended.take().unwrap_or(ended));
-        None
+        let attempt = self.attempt_at(targets);
+        Some(self.begin_dialling(attempt, ring))
     }
 
-    /// Takes an answered caller off the bridge, with a ringing tone, and starts a dialer for it.
-    pub fn park(&mut self) -> Option<()> {
-        let caller = self.dialogs.legs().with_role(Role::Caller).filter(|_| self.cx.is_answered())?.flow();
-        let invite = OwnedMessage::parse(self.app.admit.invite.clone(), Framing::Datagram).ok()?;
-        if self.app.wait.as_ref().is_none_or(|it| it.is_silent) {
+    /// The attempt that adds these targets to the plan.
+    fn attempt_at(&mut self, onward: Vec<Target>) -> Attempt {
+        let status = if self.cx.is_answered() { 200 } else { 302 };
+        let ended = self.app.ended.take().unwrap_or(AttemptEnd { status, at: self.cx.wall() });
+        let from_target = u16::try_from(self.app.admit.plan.targets.len()).unwrap_or(u16::MAX);
+        Attempt { onward, ..Attempt::plain(self.cx.attempts(), from_target, ended) }
+    }
+
+    pub(super) fn begin_dialling(&mut self, attempt: Attempt, ring: Option<Duration>) -> Next {
+        self.play_ringing_tone();
+        Next::Dial(Box::new(attempt), ring)
+    }
+
+    /// An answered caller hears the ringing tone while a target rings, unless it has a queue's music.
+    pub fn play_ringing_tone(&mut self) {
+        if self.cx.is_answered() && self.app.wait.as_ref().is_none_or(|wait| wait.is_silent) {
             self.play(Sound::Ringing);
         }
-        let dialer = self.dialer.insert(Dialer::new(self.app.admit.clone(), invite, caller));
-        self.app.configure(dialer);
-        self.dialogs.legs_mut().unbridge();
-        self.media.suspend();
-        self.cx.enter(Stage::Trying);
-        Some(())
-    }
-
-    /// Bridges a parked caller to the application again.
-    pub fn unpark(&mut self) {
-        if !self.dialogs.legs().is_parked() {
-            return;
-        }
-        self.dialogs.clear_early();
-        self.dialogs.legs_mut().bridge(End::Application);
-        self.media.resume();
-        self.dialer.take_if(|dialer| dialer.attempt().is_none());
-        self.cx.forget_callee();
-        self.cx.enter(Stage::Answered);
-        self.cx.limit_duration(
-            self.app.admit.plan.max_duration,
-            self.app.lasted(self.cx.now()).unwrap_or_default(),
-        );
-        self.dialogs.relay_answered(self.cx, self.media);
     }
 
     /// No target answered. A failure response is acknowledged once this is committed.
     pub fn unconnected(&mut self) {
-        if let Some(dialer) = self.dialer {
-            dialer.fail(self.cx, None);
-        }
+        assert!(self.app.is_connecting(), "only a step that dials can fail to connect");
+        self.app.ivr.state.offer = None;
         self.app.next = Some(self.app.ivr.handle(IvrEvent::Unconnected));
         self.record(Waiting::Ivr);
         self.cx.await_commit();
     }
 
-    /// The failure to connect is committed, and its attempt is over: the IVR continues.
-    pub fn go_on(&mut self) -> Option<Next> {
-        let act = self.app.next.take()?;
-        self.dialer.iter().for_each(|dialer| self.app.admit = dialer.admit().clone());
-        self.unpark();
+    /// The failure to connect is committed, and its attempt is over: the IVR continues. `admit` has the dialled targets.
+    pub fn go_on(&mut self, admit: Arc<Admit>) -> Option<Next> {
+        let act = self.app.next.take().expect("it has waited for this commit");
+        self.app.admit = admit;
         self.perform(act)
     }
 
@@ -467,6 +511,7 @@ impl Runner<'_> {
             self.dialogs.cancel_stray(self.cx, record);
             self.app.again = self.app.ivr.state.without_flow.and(record.attempts.last()).map(|it| it.target);
             self.app.ivr.state.connecting = self.app.again.is_some();
+            self.app.ivr.state.offer = None;
         }
         self.app.ivr.answered = false;
     }

@@ -63,9 +63,9 @@ impl Runner<'_> {
     /// Detaches the bot, and gives the index of its target.
     pub(super) fn leave_bot(&mut self) -> Option<u16> {
         let bot = self.app.bot.take()?;
-        bot.attached
-            .into_iter()
-            .for_each(|(stream, number)| self.cx.relay(RelayChange::Attach(stream, number, None)));
+        if let Some((stream, number)) = bot.attached {
+            self.cx.relay(RelayChange::Attach(stream, number, None));
+        }
         Some(bot.target)
     }
 
@@ -75,8 +75,7 @@ impl Runner<'_> {
             return self.receive(IvrEvent::Unconnected);
         }
         let ended = self.app.ended.take().unwrap_or(AttemptEnd { status: 503, at: self.cx.wall() });
-        self.park();
-        self.dialer.as_mut()?.propose(self.cx, Attempt::plain(self.cx.attempts(), target, ended));
-        None
+        let attempt = Attempt::plain(self.cx.attempts(), target, ended);
+        Some(self.begin_dialling(attempt, self.app.ivr.ring()))
     }
 }

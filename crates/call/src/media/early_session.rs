@@ -97,7 +97,16 @@ impl Media {
 
     /// Configures the relay for early media, from this early dialog or from the INVITE alone.
     pub fn relay_ringing(&mut self, cx: &mut Scope, flows: Sides<Flow>, index: Option<usize>) {
-        let caller = index.map_or_else(|| self.invited(), |index| self.caller_says(index));
+        let caller = match (self.described(Side::Ingress), index) {
+            (Some(answered), _) => answered.theirs.clone(),
+            (None, Some(index)) => self.caller_says(index),
+            (None, None) => self.invited(),
+        };
+        if self.agreed.is_some()
+            && let Some(offers) = &mut self.offers
+        {
+            offers.relayed = Some(Box::new((flows.egress, index)));
+        }
         let callee = index.map(|index| self.callee_says(index)).unwrap_or_default();
         self.set_relay(cx, Sides { ingress: &caller, egress: &callee }, flows, false);
     }

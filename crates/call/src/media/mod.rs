@@ -47,7 +47,10 @@ pub(crate) struct Media {
     places: Sides<MediaPlace>,
     /// Ports at the node's own address, while or since the home's address was on its way.
     fallbacks: Option<Box<Sides<Option<Fallback>>>>,
-    negotiation: Negotiation,
+    /// The current SDP at both ends of the bridge, from the answer on.
+    agreed: Option<Box<Sides<Described>>>,
+    /// Present while callees are tried, which a flow also does for an answered caller.
+    offers: Option<Offers>,
     /// The version of the `o=` line that each side saw last.
     versions: Sides<u64>,
     /// The address in our `o=` lines, where it is that of an earlier home: it stays (RFC 3264 §8).
@@ -96,20 +99,6 @@ enum Relay {
     Released,
 }
 
-/// The state of offer and answer.
-#[derive(Debug)]
-enum Negotiation {
-    Open(Offers),
-    /// The current SDP at both ends of the bridge.
-    Agreed(Box<Sides<Described>>),
-}
-
-impl Default for Negotiation {
-    fn default() -> Negotiation {
-        Negotiation::Open(Offers::default())
-    }
-}
-
 /// The SDP while callees are tried.
 #[derive(Debug, Default)]
 struct Offers {
@@ -119,8 +108,10 @@ struct Offers {
     sent: Bytes,
     /// The SDP of the current attempt's early dialogs.
     early: Vec<EarlySession>,
-    /// The session of a caller that the application has answered.
-    suspended: Option<Box<Sides<Described>>>,
+    /// For an answered caller: the callee's flow and early dialog that the relay has.
+    relayed: Option<Box<(Flow, Option<usize>)>>,
+    /// Whether an answered caller has changed its session since `invited`.
+    is_outdated: bool,
 }
 
 /// The last SDP exchanged with a side's peer.
@@ -146,11 +137,11 @@ impl Media {
         let ingress = identity.context().media_place(admit.ingress, c_address(&offer));
         let under_tls = Sides { ingress: admit.ingress.is_confidential(), egress: false };
         let (asks_offer, is_emergency) = (offer.is_empty(), admit.emergency);
-        let negotiation = Negotiation::Open(Offers { invited: offer, ..Offers::default() });
+
         Media {
             ports: admit.ports.clone(),
             places: Sides { ingress, egress: ingress },
-            negotiation,
+            offers: Some(Offers { invited: offer, ..Offers::default() }),
             secures,
             under_tls,
             asks_offer,
@@ -182,9 +173,14 @@ impl Media {
             Sides::from_fn(|it| leg(it).flow.is_confidential() && !(it == Side::Egress && is_in_flow));
         media.versions = Sides::from_fn(|side| o_version(&leg(side).local_sdp));
         media.origins = Sides::from_fn(|side| o_address(&leg(side).local_sdp));
+        if is_in_flow {
+            // That origin is the application's. A callee gets the one of its own interface.
+            media.origins.egress = None;
+        }
         let latches = || Box::new(Sides::from_fn(|side| Latch::restored(leg(side).latched)));
         media.latches = confirm.ingress.latched.or(confirm.egress.latched).map(|_| latches());
-        media.negotiation = Negotiation::Agreed(Box::new(Sides::from_fn(|side| {
+        media.offers = None;
+        media.agreed = Some(Box::new(Sides::from_fn(|side| {
             let LegState { local_sdp, remote_sdp, latched, .. } = leg(side);
             Described { ours: local_sdp.clone(), theirs: remote_sdp.clone(), latched: *latched }
         })));
@@ -212,11 +208,11 @@ impl Media {
     }
 
     const fn offers(&self) -> Option<&Offers> {
-        if let Negotiation::Open(offers) = &self.negotiation { Some(offers) } else { None }
+        self.offers.as_ref()
     }
 
     const fn offers_mut(&mut self) -> Option<&mut Offers> {
-        if let Negotiation::Open(offers) = &mut self.negotiation { Some(offers) } else { None }
+        self.offers.as_mut()
     }
 
     fn early(&self) -> &[EarlySession] {
@@ -233,19 +229,18 @@ impl Media {
         self.offers().map(|offers| offers.sent.clone()).unwrap_or_default()
     }
 
-    /// The last SDP exchanged with a side, from the answer on.
+    /// The last SDP exchanged with a side, from its answer on.
     pub fn described(&self, side: Side) -> Option<&Described> {
-        if let Negotiation::Agreed(agreed) = &self.negotiation { Some(agreed.of(side)) } else { None }
-    }
-
-    /// The same, also for an answered caller while the application dials.
-    pub fn leg(&self, side: Side) -> Option<&Described> {
-        let parked = || Some(&self.offers()?.suspended.as_ref().filter(|_| side == Side::Ingress)?.ingress);
-        self.described(side).or_else(parked)
+        if self.is_offering(side) { None } else { Some(self.agreed.as_ref()?.of(side)) }
     }
 
     fn described_mut(&mut self, side: Side) -> Option<&mut Described> {
-        if let Negotiation::Agreed(agreed) = &mut self.negotiation { Some(agreed.of_mut(side)) } else { None }
+        if self.is_offering(side) { None } else { Some(self.agreed.as_mut()?.of_mut(side)) }
+    }
+
+    /// Whether a side's first offer and answer are still open.
+    const fn is_offering(&self, side: Side) -> bool {
+        self.offers.is_some() && (matches!(side, Side::Egress) || self.agreed.is_none())
     }
 
     /// The SDP last sent to a side's peer; empty before the callee's answer.
@@ -274,32 +269,72 @@ impl Media {
 
     /// The call is answered: makes this the SDP at both ends. A caller that is answered already keeps its own.
     pub fn agree_on(&mut self, ingress: Described, egress: Described) {
-        let ingress = self.offers_mut().and_then(|it| it.suspended.take()).map_or(ingress, |it| it.ingress);
-        self.negotiation = Negotiation::Agreed(Box::new(Sides { ingress, egress }));
-    }
-
-    /// The application dials for an answered caller. Callees are offered the codecs that the caller has negotiated.
-    pub fn suspend(&mut self) {
-        if let Negotiation::Agreed(agreed) = std::mem::take(&mut self.negotiation) {
-            let invited = in_use(&agreed.ingress);
-            self.negotiation =
-                Negotiation::Open(Offers { invited, suspended: Some(agreed), ..Offers::default() });
+        let offers = self.offers.take();
+        assert!(offers.is_some(), "an answer follows an offer");
+        match &mut self.agreed {
+            Some(agreed) => agreed.egress = egress,
+            None => self.agreed = Some(Box::new(Sides { ingress, egress })),
         }
     }
 
-    /// The application has the answered caller again.
-    pub fn resume(&mut self) {
-        if let Some(agreed) = self.offers_mut().and_then(|offers| offers.suspended.take()) {
-            self.negotiation = Negotiation::Agreed(agreed);
+    /// The application dials for an answered caller. Callees are offered the codecs that the caller has negotiated, or
+    /// `earlier` if it has changed its session since the first of them was called.
+    pub fn open_offers(&mut self, earlier: Option<Bytes>) {
+        assert!(self.offers.is_none(), "one dialer runs at a time");
+        let caller = self.described(Side::Ingress).expect("the caller is answered");
+        let is_outdated = earlier.is_some();
+        let invited = earlier.unwrap_or_else(|| in_use(caller));
+        self.offers = Some(Offers { invited, is_outdated, ..Offers::default() });
+    }
+
+    /// No callee has answered, and the answered caller stays with the application.
+    pub fn close_offers(&mut self) {
+        assert!(self.agreed.is_some(), "the caller is answered");
+        self.restart();
+        self.offers = None;
+    }
+
+    /// The answered caller changes its session. Gives the SDP from which callees are offered theirs, if any are called.
+    pub fn outdate_offers(&mut self) -> Option<Bytes> {
+        let offers = self.offers.as_mut()?;
+        offers.is_outdated = true;
+        Some(offers.invited.clone())
+    }
+
+    /// Whether the offer to the callee may differ from the session that an answered caller has by now.
+    pub fn is_offer_outdated(&self) -> bool {
+        match (&self.offers, self.described(Side::Ingress)) {
+            (Some(offers), Some(caller)) => offers.is_outdated || in_use(caller) != offers.invited,
+            _ => false,
         }
+    }
+
+    /// Runs `work` on the session of the caller and the application, and leaves that of a ringing callee as it is.
+    pub fn without_callee<T>(&mut self, work: impl FnOnce(&mut Media) -> T) -> T {
+        let Some(offers) = self.offers.take() else { return work(self) };
+        let version = self.versions.egress;
+        let place = self.places.egress;
+        let under_tls = std::mem::take(&mut self.under_tls.egress);
+        let is_recoding = std::mem::take(&mut self.is_recoding);
+        let result = work(self);
+        self.offers = Some(offers);
+        self.versions.egress = version;
+        self.places.egress = place;
+        self.under_tls.egress = under_tls;
+        self.is_recoding = is_recoding;
+        result
     }
 
     /// The far end is another: its session begins anew.
     pub fn restart(&mut self) {
-        if let Some(it) = self.offers_mut() {
-            (it.sent, it.early) = Default::default();
+        if let Some(offers) = &mut self.offers {
+            offers.sent = Bytes::new();
+            offers.early = Vec::new();
+            offers.relayed = None;
         }
-        (self.versions.egress, self.under_tls.egress, self.is_recoding) = (0, false, false);
+        self.versions.egress = 0;
+        self.under_tls.egress = false;
+        self.is_recoding = false;
     }
 
     /// The caller's offer as a callee gets it along `flow`; empty where there is none. The same attempt offers the
@@ -333,11 +368,14 @@ impl Media {
 
     /// The SDP last sent to a side's peer, before or after the answer.
     fn last_sent(&self, side: Side) -> Option<&Bytes> {
-        match (&self.negotiation, side) {
-            (Negotiation::Agreed(agreed), side) => Some(&agreed.of(side).ours),
-            (Negotiation::Open(offers), Side::Egress) => Some(&offers.sent),
-            (Negotiation::Open(offers), Side::Ingress) => {
-                offers.early.iter().map(|it| &it.to_caller).rfind(|it| !it.is_empty())
+        if let Some(described) = self.described(side) {
+            return Some(&described.ours);
+        }
+        let offers = self.offers.as_ref()?;
+        match side {
+            Side::Egress => Some(&offers.sent),
+            Side::Ingress => {
+                offers.early.iter().map(|session| &session.to_caller).rfind(|sdp| !sdp.is_empty())
             }
         }
     }

@@ -18,7 +18,7 @@ pub(crate) fn to(
     (number, sound): (u32, Sound),
     source: &[u8],
 ) -> Option<(u8, Speech)> {
-    let crate::media::Described { ours, theirs, .. } = media.leg(side)?;
+    let crate::media::Described { ours, theirs, .. } = media.described(side)?;
     let (ours, theirs) = (Session::parse(ours).ok()?, Session::parse(theirs).ok()?);
     let stream = ours.media().iter().position(|it| it.is_active() && it.kind() == sdp::MediaKind::Audio)?;
     let (ours, theirs) = (ours.audio()?, theirs.audio()?);
@@ -48,7 +48,7 @@ pub(crate) fn is_possible(media: &Media, side: Side) -> bool {
 
 /// The codec in which a side is sent our audio.
 pub(crate) fn codec(media: &Media, side: Side) -> Option<AudioCodec> {
-    let leg = media.leg(side)?;
+    let leg = media.described(side)?;
     let (ours, theirs) = (Session::parse(&leg.ours).ok()?, Session::parse(&leg.theirs).ok()?);
     let (ours, theirs) = (audio_of(&ours)?.1, audio_of(&theirs)?.1);
     AudioCodec::from_name(
@@ -58,7 +58,7 @@ pub(crate) fn codec(media: &Media, side: Side) -> Option<AudioCodec> {
 
 /// The index of the caller's audio stream.
 pub(crate) fn stream(media: &Media) -> Option<u8> {
-    u8::try_from(audio_of(&Session::parse(&media.leg(Side::Ingress)?.ours).ok()?)?.0).ok()
+    u8::try_from(audio_of(&Session::parse(&media.described(Side::Ingress)?.ours).ok()?)?.0).ok()
 }
 
 /// The law of a G.711 codec.

@@ -15,7 +15,7 @@ use crate::base::scope::{Scope, Waiting};
 use crate::base::sides::Sides;
 use crate::media::digits::{conversion, events_heard, to_convert};
 use crate::media::transcoding::audio_of;
-use crate::media::{Media, Negotiation, Relay, latch, names};
+use crate::media::{Media, Relay, latch, names};
 use crate::wire::description::description;
 use crate::wire::ports::STREAMS_MAX;
 use crate::wire::sdp_lines::c_address;
@@ -24,6 +24,10 @@ use crate::wire::sdp_lines::lines_of_media;
 impl Media {
     /// Configures the relay for the two ends of a bridge, by their signalling flows. The application has none.
     pub fn relay_answered(&mut self, cx: &mut Scope, caller: Flow, callee: Option<Flow>) {
+        // The early media of a flow's target goes on when the caller's session changes.
+        if let Some(&(egress, early)) = self.offers.as_ref().and_then(|offers| offers.relayed.as_deref()) {
+            return self.relay_ringing(cx, Sides { ingress: caller, egress }, early);
+        }
         let (ingress, egress) =
             (self.theirs(Side::Ingress), callee.map(|_| self.theirs(Side::Egress)).unwrap_or_default());
         let flows = Sides { ingress: caller, egress: callee.unwrap_or(caller.of_application()) };
@@ -172,13 +176,16 @@ impl Media {
 
     /// Commits the latched addresses: a new owner could not relearn that of a peer that only receives.
     fn record_latches(&mut self, cx: &mut Scope) {
-        let (Some(latches), Negotiation::Agreed(agreed)) = (&self.latches, &mut self.negotiation) else {
+        if self.latches.is_none() || !cx.is_answered() {
             return;
-        };
+        }
         for side in Side::BOTH {
-            let (learned, recorded) = (latches.of(side).learned(), &mut agreed.of_mut(side).latched);
-            if learned != *recorded && cx.is_answered() && cx.context().bindings.records_moves() {
-                *recorded = learned;
+            let learned = self.latches.as_ref().and_then(|latches| latches.of(side).learned());
+            if let Some(described) = self.described_mut(side)
+                && learned != described.latched
+                && cx.context().bindings.records_moves()
+            {
+                described.latched = learned;
                 cx.lazy(Change::Latched(side, learned));
             }
         }

@@ -7,10 +7,10 @@ use smallvec::SmallVec;
 use trunk::settings::Settings;
 
 use crate::base::identity::Identity;
+use crate::media::Media;
 use crate::media::digits::{Events, without_events};
 use crate::media::security::{Said, is_secured_as};
 use crate::media::transcoding::is_listed;
-use crate::media::{Media, Negotiation};
 use crate::wire::allowed::{Allowed, Choice};
 use crate::wire::reject::{self, Answer};
 use crate::wire::sdp_lines::{continued, has_fax, lines_of_media};
@@ -227,13 +227,13 @@ impl Media {
 
     /// Reuses our previous SDP if the far side's is unchanged, so that the version stays the same (RFC 3264 §8).
     fn described_before(&self, identity: &Identity, to: Side, body: &[u8]) -> Option<Bytes> {
-        let (theirs, ours) = match &self.negotiation {
-            Negotiation::Agreed(agreed) => (&agreed.of(to.other()).theirs, &agreed.of(to).ours),
-            Negotiation::Open(offers) if to == Side::Ingress => {
+        let (theirs, ours) = match &self.offers {
+            None => (&self.described(to.other())?.theirs, &self.described(to)?.ours),
+            Some(offers) if to == Side::Ingress => {
                 let early = offers.early.iter().find(|session| session.callee == body)?;
                 (&early.callee, &early.to_caller)
             }
-            Negotiation::Open(_) => return None,
+            Some(_) => return None,
         };
         (theirs == body && !ours.is_empty() && !self.is_spliced(identity)).then(|| ours.clone())
     }

@@ -68,7 +68,7 @@ impl Media {
     /// Whether the relay can decode the codecs that the legs have negotiated. `None` while the caller has none.
     pub fn is_decodable(&self) -> Option<bool> {
         let of_leg = |side| {
-            let leg = self.leg(side)?;
+            let leg = self.described(side)?;
             let (ours, theirs) = (Session::parse(&leg.ours).ok()?, Session::parse(&leg.theirs).ok()?);
             let codec = for_relay(audio_of(&theirs)?.1, Some(audio_of(&ours)?.1), None)?;
             Some(has_decoder(&codec))

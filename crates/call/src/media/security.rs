@@ -111,9 +111,7 @@ impl Media {
         if !theirs.is_opportunistic() || !identity.context().bindings.has_numbered_fields() {
             return false;
         }
-        let parked = self.offers().and_then(|it| it.suspended.as_ref()).filter(|_| side == Side::Ingress);
-        let ours = parked.map(|it| &it.ingress.ours).or_else(|| self.last_sent(side));
-        let Some(ours) = ours.and_then(|ours| Session::parse(ours).ok()) else {
+        let Some(ours) = self.last_sent(side).and_then(|ours| Session::parse(ours).ok()) else {
             // It is an offer, and the answer is still to be written.
             return self.accepts_avp_keys(identity, side);
         };
@@ -147,6 +145,7 @@ impl Media {
             secures: self.secures,
             samples: self.samples,
             under_tls: self.under_tls,
+            offers: Some(super::Offers::default()),
             ..Media::default()
         };
         *media.under_tls.of_mut(side) = may_secure;
@@ -246,7 +245,7 @@ impl Media {
     }
 
     fn has_said_keys(&self, side: Side) -> bool {
-        (side == Side::Egress || self.offers().is_none())
+        (side == Side::Egress || !self.is_offering(side))
             && self.last_sent(side).is_some_and(|it| is_secured(it))
     }
 

@@ -66,8 +66,9 @@ impl Media {
         let listed = own?.media.codecs.iter().filter_map(|name| AudioCodec::from_name(name));
         let mut wanted: Vec<AudioCodec> =
             if own?.media.codecs.is_empty() { AudioCodec::ALL.to_vec() } else { listed.collect() };
-        let before =
-            self.leg(to).and_then(|it| Session::parse(&it.theirs).ok().zip(Session::parse(&it.ours).ok()));
+        let before = self
+            .described(to)
+            .and_then(|it| Session::parse(&it.theirs).ok().zip(Session::parse(&it.ours).ok()));
         let before =
             before.as_ref().and_then(|(theirs, ours)| Some((audio_of(theirs)?.1, audio_of(ours)?.1)));
         // A peer keeps the codec that it has, with its payload type (RFC 3264 §8.3.2).
@@ -182,7 +183,7 @@ impl Media {
         if !self.resumed && !self.describes_audio && !self.is_recoding && !mixes_digits && is_plain() {
             return None;
         }
-        let sent = Sides::from_fn(|side| self.leg(side).map(|it| &it.ours).or_else(|| self.last_sent(side)));
+        let sent = Sides::from_fn(|side| self.last_sent(side));
         let sent = Sides::from_fn(|side| sent.of(side).and_then(|it| Session::parse(it).ok()));
         let ours =
             Sides::from_fn(|side| sent.of(side).as_ref()?.media().get(index).filter(|it| is_audio(it)));

@@ -67,7 +67,7 @@ fn direction(offer: &Offer<'_>, side: Side) -> Direction {
     let of = |body: &[u8]| {
         Session::parse(body).ok().and_then(|it| Some(it.audio()?.direction())).unwrap_or(Direction::SendRecv)
     };
-    let Some(leg) = offer.media.leg(side) else { return Direction::SendRecv };
+    let Some(leg) = offer.media.described(side) else { return Direction::SendRecv };
     let (theirs, ours) = (of(&leg.theirs), of(&leg.ours));
     Direction::new(theirs.sends() && ours.receives(), theirs.receives() && ours.sends())
 }

@@ -324,10 +324,12 @@ impl Serving<'_> {
         Some(())
     }
 
-    /// A playback has finished.
-    pub fn played(&mut self, number: u32, was_found: bool) {
+    /// A playback has finished. `is_in_menu`: a flow has begun its own meanwhile, which must go on.
+    pub fn played(&mut self, number: u32, was_found: bool, is_in_menu: bool) {
         if self.state.record.playing.take_if(|it| PLAYBACKS + u32::from(it.number) == number).is_some() {
-            self.cx.relay(RelayChange::Speak(self.state.stream, None));
+            if !is_in_menu {
+                self.cx.relay(RelayChange::Speak(self.state.stream, None));
+            }
             self.state.is_changed = true;
             if !was_found {
                 self.cx.note(CdrEvent::PromptMissing);

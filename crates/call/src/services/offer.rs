@@ -76,7 +76,7 @@ impl Offer<'_> {
 
     /// The caller's codec first, if it is G.711 or is passed unchanged, then the two laws.
     fn codecs(&self) -> Vec<(u8, String)> {
-        let leg = self.media.leg(Side::Ingress);
+        let leg = self.media.described(Side::Ingress);
         let sessions = leg.and_then(|it| Session::parse(&it.ours).ok().zip(Session::parse(&it.theirs).ok()));
         let used = sessions.as_ref().and_then(|(ours, theirs)| {
             let (ours, theirs) = (audio_of(ours)?.1, audio_of(theirs)?.1);

@@ -12,21 +12,16 @@ use crate::media::playback;
 
 impl Serving<'_> {
     /// Whether an order has been decided.
-    pub fn knows(&self, order: &Control) -> bool {
-        self.state.record.orders.iter().any(|it| it.id == order.id)
+    pub fn knows(&self, order: u64) -> bool {
+        self.state.record.orders.iter().any(|done| done.id == order)
     }
 
     /// Notes the decision about an order.
-    pub fn decide(&mut self, order: &Control, result: Result<(), String>) {
+    pub fn decide(&mut self, order: u64, action: &str, result: Result<(), String>) {
         let orders = &mut self.state.record.orders;
         let number = orders.last().map_or(1, |it| it.number + 1);
         orders.drain(..orders.len().saturating_sub(ORDERS_MAX - 1));
-        orders.push(DoneOrder {
-            id: order.id,
-            number,
-            action: order.action.word().to_owned(),
-            refusal: result.err(),
-        });
+        orders.push(DoneOrder { id: order, number, action: action.to_owned(), refusal: result.err() });
         self.state.is_changed = true;
     }
 

@@ -35,7 +35,8 @@ impl Ringing<'_> {
     /// Takes an 18x of the current attempt. Gives whether early media has begun.
     pub fn progress(&mut self, status: u16, message: &OwnedMessage, flow: Flow) -> bool {
         let (view, prack) = (message.view(), self.prack());
-        let is_wanted = self.cx.is_trying() && !self.invitation.as_ref().is_some_and(|it| it.is_cancelled());
+        let is_wanted =
+            self.dialer.is_calling(self.cx) && !self.invitation.as_ref().is_some_and(|it| it.is_cancelled());
         let Some(number) = self.dialer.open_attempt().filter(|_| is_wanted) else { return false };
         let Some(early) = self.dialer.take_early(self.cx, self.media, self.dialogs.early_mut(), &view) else {
             // Without a tag it opens no dialog, so the caller could not acknowledge it (RFC 3262 §3).
@@ -99,7 +100,7 @@ impl Ringing<'_> {
 
     /// A reliable 18x is recorded: it is acknowledged and relayed, if its attempt still goes on.
     pub fn progress_recorded(&mut self, (attempt, fork, message, flow): (u16, usize, OwnedMessage, Flow)) {
-        if !self.cx.is_trying() || self.dialer.attempt() != Some(attempt) {
+        if !self.dialer.is_calling(self.cx) || self.dialer.attempt() != Some(attempt) {
             return;
         }
         let can = self.prack() >= Prack::Supported;

@@ -204,6 +204,7 @@ impl Transferring<'_> {
             None if self.state.dialer.as_ref().is_some_and(|dialer| dialer.has_call_id(&view)) => {
                 return true;
             }
+            // It may be of an early dialog.
             None if !self.dialogs.legs().is_bridged() => return false,
             None => 481,
         };

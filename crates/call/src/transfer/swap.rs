@@ -139,6 +139,12 @@ impl Transferring<'_> {
         }
     }
 
+    /// A side's session may not fit the other's, so it gets a re-INVITE once its answer is committed.
+    pub fn renegotiate_later(&mut self, side: Side) {
+        self.state.stale = Stale { sides: vec![side], first: Step::Unchecked };
+        self.cx.lazy(Change::Transfers(Box::new(self.record())));
+    }
+
     /// Offers a stale side what the other one has, where that differs. Gives whether a side is done.
     pub(super) fn renegotiate(&mut self) -> bool {
         let before = self.state.stale.sides.len();

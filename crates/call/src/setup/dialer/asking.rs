@@ -8,7 +8,7 @@ use trunk::{Chosen, InFlow, ServiceUrl, Target, TargetSpec};
 
 use super::{Dialer, Dialled};
 use crate::base::io::{Output, Question};
-use crate::base::scope::{CallTimer, Scope};
+use crate::base::scope::Scope;
 use crate::wire::next_hop::target_address;
 use crate::wire::reject::Answer;
 
@@ -25,7 +25,7 @@ struct Routed {
 
 impl Dialer {
     /// Sends the question of the current attempt. A successor sends it again.
-    pub(super) fn ask(&self, cx: &mut Scope, url: &ServiceUrl) -> Option<Dialled> {
+    pub(super) fn ask(&mut self, cx: &mut Scope, url: &ServiceUrl) -> Option<Dialled> {
         let (attempt, trunk, admit) = (self.attempt()?, self.target()?.party.name().clone(), &self.admit);
         let Some(delivery) = cx.settings(Side::Egress).map(|it| &it.delivery) else {
             return Some(Dialled::Failed(503));
@@ -42,15 +42,17 @@ impl Dialer {
         });
         let (body, seconds) = (body.to_string().into_bytes(), cx.wall().0.div_euclid(1_000));
         let signature = auth::webhook_signature(key.as_bytes(), seconds, &body);
-        cx.set_timer(CallTimer::NoResponse, timeout);
+        self.current().respond_by = Some(cx.now() + timeout);
         cx.output(Output::Ask(Box::new(Question { attempt, url: url.clone(), body, signature, timeout })));
         None
     }
 
     /// Takes the web service's answer for an attempt; `None` if there is none.
     pub fn routed(&mut self, cx: &mut Scope, attempt: u16, body: Option<&[u8]>) -> Option<Dialled> {
-        let current =
-            self.attempt.as_ref().filter(|it| it.is_open() && it.number == attempt && cx.is_trying())?.target;
+        if !self.is_calling(cx) || self.open_attempt() != Some(attempt) {
+            return None;
+        }
+        let current = self.current().target;
         let Some(routed) = body.and_then(|body| serde_json::from_slice::<Routed>(body).ok()) else {
             return Some(Dialled::Failed(502));
         };

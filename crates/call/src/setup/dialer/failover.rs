@@ -8,7 +8,7 @@ use sip::{Message, OwnedMessage};
 use trunk::{Party, Target, Unfollowed};
 
 use crate::base::identity::Identity;
-use crate::base::scope::{CallTimer, Scope};
+use crate::base::scope::Scope;
 use crate::dialogs::message::Verdict;
 use crate::media::Media;
 use crate::setup::dialer::{Dialer, End, hunt};
@@ -22,17 +22,18 @@ use crate::wire::reject::Answer;
 
 impl Dialer {
     /// Notes the end of the current attempt. Gives whether it was open. A response that comes later still needs its ACK.
-    pub fn fail(&mut self, cx: &mut Scope, response: Option<Box<OwnedMessage>>) -> bool {
+    pub fn fail(&mut self, cx: &Scope, response: Option<Box<OwnedMessage>>) -> bool {
+        let is_calling = self.is_calling(cx);
         let Some(attempt) = &mut self.attempt else { return false };
-        let was_open = attempt.is_open() && cx.is_trying();
+        let was_open = attempt.is_open() && is_calling;
         attempt.end = match (response, std::mem::replace(&mut attempt.end, End::Open)) {
             (Some(response), _) | (None, End::Held(response, _) | End::Response(response)) => {
                 End::Response(response)
             }
             (None, _) => End::Silent,
         };
-        cx.timers().clear(CallTimer::NoResponse);
-        cx.timers().clear(CallTimer::Ring);
+        attempt.respond_by = None;
+        attempt.ring_until = None;
         was_open
     }
 

@@ -5,6 +5,7 @@ mod failover;
 mod host_failover;
 pub(crate) mod hunt;
 mod screening;
+mod timers;
 
 use crate::media::transcoding::is_listed;
 use crate::wire::description::description;
@@ -14,9 +15,9 @@ use std::time::Duration;
 
 use dialog::{Dialog, DialogState};
 use env::AudioCodec;
-use machine::WallTime;
 use machine::museum::planted;
-use record::{Admit, Attempt, AttemptEnd, CallRecord, CdrEvent, Challenged, Change, Flow, Limited, Side};
+use machine::{Instant, WallTime};
+use record::{Admit, Attempt, CallRecord, CdrEvent, Challenged, Change, Flow, Limited, Side};
 use sip::{Framing, Message, Method, OwnedMessage};
 use smallvec::SmallVec;
 use transaction::{ClientInput, InviteClient, Output as Tx};
@@ -25,7 +26,7 @@ use trunk::{Hop, Target, Transport};
 use crate::base::identity::Identity;
 use crate::base::io::Output;
 use crate::base::outgoing::Outgoing;
-use crate::base::scope::{CallTimer, Scope, Waiting};
+use crate::base::scope::{Scope, Waiting};
 use crate::base::sides::Sides;
 use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::AbandonedInvite;
@@ -87,6 +88,8 @@ pub(crate) struct Dialer {
     hunt: Option<Hunt>,
     /// The slow lookups about the caller that the first attempt waits for.
     lookup: Option<Box<Lookup>>,
+    /// Whether a callee or the application has answered, so that no further target is called.
+    is_finished: bool,
 }
 
 /// One attempt: an INVITE to one target.
@@ -107,6 +110,10 @@ struct Try {
     hops: SmallVec<[Hop; 1]>,
     /// The host that was asked by TCP for the size of the INVITE alone; by UDP it is asked next.
     outgrown: Option<SocketAddr>,
+    /// The deadline for any response (`timers.no_response`), and then for one other than 100 (`timers.progress`).
+    respond_by: Option<Instant>,
+    /// The end of `timers.ring`.
+    ring_until: Option<Instant>,
     end: End,
 }
 
@@ -136,35 +143,35 @@ impl Try {
 impl Dialer {
     /// A dialer for the plan of an admission.
     pub fn new(admit: Arc<Admit>, invite: OwnedMessage, caller: Flow) -> Box<Dialer> {
-        let (
-            onward,
-            attempt,
-            series,
-            session_expires,
-            challenge,
-            hosts,
-            resting,
-            resolving,
-            has_progressed,
-            ring,
-        ) = Default::default();
         Box::new(Dialer {
             admit,
-            onward,
+            onward: None,
             invite,
             caller,
-            attempt,
-            series,
-            session_expires,
-            challenge,
-            hosts,
-            resting,
-            resolving,
-            has_progressed,
-            ring,
+            attempt: None,
+            series: None,
+            session_expires: None,
+            challenge: None,
+            hosts: HostFailover::default(),
+            resting: SmallVec::new(),
+            resolving: 0,
+            has_progressed: false,
+            ring: None,
             hunt: None,
             lookup: None,
+            is_finished: false,
         })
+    }
+
+    /// Whether it still calls targets: none has answered, and the call has not ended.
+    pub const fn is_calling(&self, cx: &Scope) -> bool {
+        !self.is_finished && cx.is_active()
+    }
+
+    /// An answer is being committed, so no further target is called.
+    pub fn finish(&mut self) {
+        assert!(!self.is_finished, "a dialer has one answer");
+        self.is_finished = true;
     }
 
     /// The same, with a first attempt that waits for these lookups.
@@ -252,8 +259,10 @@ impl Dialer {
 
     /// Proposes an attempt.
     pub fn propose(&mut self, cx: &mut Scope, attempt: Attempt) {
+        assert!(self.is_calling(cx), "only a dialer that is calling makes an attempt");
         self.onward = Some(attempt.admit(&self.admit));
-        (self.session_expires, self.challenge) = (attempt.session_expires, attempt.challenge.clone());
+        self.session_expires = attempt.session_expires;
+        self.challenge.clone_from(&attempt.challenge);
         let waiting = Waiting::Attempt(attempt.from_target);
         cx.propose(Change::Attempt(attempt), waiting);
         cx.await_commit();
@@ -263,12 +272,6 @@ impl Dialer {
     pub const fn set_rules(&mut self, ring: Option<Duration>, hunt: Option<Hunt>) {
         self.ring = ring;
         self.hunt = hunt;
-    }
-
-    /// Proposes to call further targets.
-    pub fn propose_targets(&mut self, cx: &mut Scope, onward: Vec<Target>, ended: AttemptEnd) {
-        let from_target = u16::try_from(self.admit.plan.targets.len()).unwrap_or(u16::MAX);
-        self.propose(cx, Attempt { onward, ..Attempt::plain(cx.attempts(), from_target, ended) });
     }
 
     /// The proposed attempt is granted.
@@ -332,8 +335,14 @@ impl Dialer {
             rings,
             hops: SmallVec::new(),
             outgrown: None,
+            respond_by: None,
+            ring_until: None,
             end: End::Open,
         });
+    }
+
+    fn current(&mut self) -> &mut Try {
+        self.attempt.as_mut().expect("an attempt is open")
     }
 
     fn call_target(
@@ -343,7 +352,8 @@ impl Dialer {
         rings: Option<&DialogState>,
     ) -> Option<Dialled> {
         let target = self.target_index().expect("an attempt is open");
-        let chosen = self.target().expect("a granted target is in the plan");
+        let admit = self.admit.clone();
+        let chosen = &admit.plan.targets[usize::from(target)];
         if rings.is_none() && screening::blocks_caller(cx.resources(), &self.admit, chosen) {
             return Some(self.refuse(reject::policy(&trunk::Reject::BlockedCaller)));
         }
@@ -364,7 +374,7 @@ impl Dialer {
         media.restart();
         if let Some(ring) = cx.settings(Side::Egress).map(|it| self.ring.unwrap_or(it.timers.ring)) {
             let ring = self.hunt.map_or(ring, |hunt| hunt.limit_ring(cx.now(), ring));
-            cx.set_timer(CallTimer::Ring, ring);
+            self.current().ring_until = Some(cx.now() + ring);
         }
         let fixed = current_address(&*cx.context().bindings, chosen)
             .map(|address| Hop { transport: chosen.transport, address });
@@ -381,8 +391,10 @@ impl Dialer {
     /// Handles a DNS result. Results for finished attempts are ignored.
     pub fn located(&mut self, cx: &mut Scope, media: &mut Media, hops: Vec<Hop>) -> Option<Dialled> {
         self.resolving = self.resolving.saturating_sub(1);
-        (self.resolving == 0 && cx.is_trying())
-            .then(|| self.hosts_known(cx, media, hops.into(), self.hosts))?
+        if self.resolving > 0 || !self.is_calling(cx) {
+            return None;
+        }
+        self.hosts_known(cx, media, hops.into(), self.hosts)
     }
 
     /// The target's hosts are known: the first that has not failed yet is tried.
@@ -473,11 +485,10 @@ impl Dialer {
         };
         (attempt.invite, attempt.hops) = (Some(ClientInvite::new(flow, branch, invite, client)), hops);
         // The timer starts when the INVITE is sent, so DNS time does not count against the host.
-        if let Some(wait) = cx.settings(Side::Egress).filter(|_| !rings).map(|it| it.timers.no_response) {
-            cx.set_timer(
-                CallTimer::NoResponse,
-                if attempt.is_outgrown() { wait.min(OUTGROWN_PATIENCE) } else { wait },
-            );
+        if !rings && let Some(settings) = cx.settings(Side::Egress) {
+            let wait = settings.timers.no_response;
+            let wait = if attempt.is_outgrown() { wait.min(OUTGROWN_PATIENCE) } else { wait };
+            attempt.respond_by = Some(cx.now() + wait);
         }
         self.relay_early(cx, media, None);
         None
@@ -489,7 +500,7 @@ impl Dialer {
             let attempt = self.attempt.as_mut()?;
             match attempt.invite.as_mut()?.poll(cx, true)? {
                 Tx::Deliver { status } => {
-                    await_progress(cx, status, !std::mem::replace(&mut attempt.has_response, true));
+                    attempt.responded(cx, status);
                     return Some(Dialled::Response(status));
                 }
                 Tx::TimedOut(_) => return Some(Dialled::Failed(408)),
@@ -501,8 +512,9 @@ impl Dialer {
 
     /// The host is unreachable: tries the target's next host, or fails the attempt.
     fn next_host(&mut self, cx: &mut Scope, media: &mut Media) -> Option<Dialled> {
+        let is_calling = self.is_calling(cx);
         let attempt = self.attempt.as_mut()?;
-        if attempt.hops.is_empty() || !attempt.is_open() || !cx.is_trying() {
+        if attempt.hops.is_empty() || !attempt.is_open() || !is_calling {
             return Some(Dialled::Failed(503));
         }
         self.hosts.passed += u16::from(!attempt.is_outgrown());
@@ -514,12 +526,6 @@ impl Dialer {
     /// Whether the INVITE went over TCP only for its size. Its copy over UDP has the same branch.
     pub fn is_outgrown(&self) -> bool {
         self.attempt.as_ref().is_some_and(Try::is_outgrown)
-    }
-
-    /// The attempt's response timer has expired.
-    pub fn unanswered(&mut self, cx: &mut Scope, media: &mut Media) -> Option<Dialled> {
-        let is_outgrown = self.attempt.as_ref().is_some_and(|it| it.is_outgrown() && !it.has_response);
-        if is_outgrown { self.next_host(cx, media) } else { Some(Dialled::Failed(408)) }
     }
 
     /// Configures the relay for early media: of an early dialog and the flow of its last message, or of the INVITE alone.
@@ -647,18 +653,6 @@ fn has_better_carrier(identity: &Identity, media: &Media, target: &Target, later
     target.party.trunk().is_none()
         && !is_native(target)
         && later.iter().any(|it| it.party.trunk().is_none() && is_better(it))
-}
-
-/// The first response ends `timers.no_response`. If it is a 100, `timers.progress` runs until any other response.
-fn await_progress(cx: &mut Scope, status: u16, is_first: bool) {
-    // The timer does not run for a call that rang before a takeover.
-    if cx.timers().get(CallTimer::NoResponse).is_none() || (status == 100 && !is_first) {
-        return;
-    }
-    match cx.settings(Side::Egress).and_then(|it| it.timers.progress).filter(|_| status == 100) {
-        Some(progress) => cx.set_timer(CallTimer::NoResponse, progress),
-        None => cx.timers().clear(CallTimer::NoResponse),
-    }
 }
 
 /// The connection to use for a target. A phone that registered over TLS has no certificate and need not listen, so it
