@@ -131,10 +131,15 @@ impl Converter {
         }
     }
 
-    /// Applies the methods of a new offer or answer.
+    /// Applies the methods of a new offer or answer. A running digit goes on if only a law or a payload type changes.
     pub fn change(&mut self, from: DigitsAs, to: DigitsAs) {
-        if (from, to) != (self.from, self.to) {
-            (self.from, self.to) = (from, to);
+        let goes_on = is_same_method(from, self.from) && is_same_method(to, self.to);
+        if from != self.from || to != self.to {
+            self.law = None;
+        }
+        self.from = from;
+        self.to = to;
+        if !goes_on {
             self.reset();
         }
     }
@@ -394,6 +399,14 @@ impl Converter {
             (self.tone_sent, self.pause) = (0, PAUSE - 1);
         }
         0
+    }
+}
+
+fn is_same_method(a: DigitsAs, b: DigitsAs) -> bool {
+    match (a, b) {
+        (DigitsAs::Events { .. }, DigitsAs::Events { .. }) => clock_rate(a) == clock_rate(b),
+        (DigitsAs::Tones { relaxed: a, .. }, DigitsAs::Tones { relaxed: b, .. }) => a == b,
+        _ => a == b,
     }
 }
 

@@ -4,7 +4,7 @@ use std::f32::consts::TAU;
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::{RelaySide, Sound, Speech};
+use env::{AudioFormat, RelaySide, Sound, Speech};
 use machine::Instant;
 
 use super::digit_receiver::DigitReceiver;
@@ -61,11 +61,13 @@ impl Player {
 
     /// Switches to another playback, unless a later one is already running.
     pub fn change(&mut self, now: Instant, speech: Speech) {
-        if !self.is_stopped && speech.number <= self.speech.number {
+        // Each source numbers its own playbacks.
+        if speech.ssrc != self.speech.ssrc {
+            // A source may play again later, and must not repeat a sequence number then.
+            *self = Player { sequence: self.sequence, ..Player::new(now, speech) };
             return;
         }
-        if speech.ssrc != self.speech.ssrc {
-            *self = Player::new(now, speech);
+        if !self.is_stopped && speech.number <= self.speech.number {
             return;
         }
         if self.is_stopped {
@@ -80,6 +82,18 @@ impl Player {
         (self.position, self.prompt, self.is_end_reported, self.is_stopped) = (0, None, false, false);
         self.is_loading = speech.file().is_some();
         self.speech = speech;
+    }
+
+    /// Continues in the format that the listener has negotiated since the playback began.
+    pub fn follow(&mut self, format: &AudioFormat) {
+        // For another codec, the processor encodes the packets again.
+        if let Some(law) = format.codec.law() {
+            self.speech.law = law;
+        }
+        let is_received = |payload| format.received_events.iter().any(|events| events.payload == payload);
+        if !self.speech.events.is_some_and(is_received) {
+            self.speech.events = format.received_events.first().map(|events| events.payload);
+        }
     }
 
     /// Ends the playback without reporting it as finished.

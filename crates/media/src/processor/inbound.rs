@@ -1,4 +1,4 @@
-//! Turns one peer's RTP into samples: orders by sequence number, conceals losses and measures pauses.
+//! Turns one peer's RTP into samples: drops late packets, conceals losses and measures pauses.
 
 use codec::{Decoder, Rate, Resampler};
 use env::AudioCodec;

@@ -19,8 +19,10 @@ pub(super) struct Key {
     pub is_over: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Keypad {
+    /// Since when it gets the peer's packets.
+    began: Instant,
     /// The timestamp and the duration of the last event, and whether it has ended.
     event: Option<(u32, u32, bool)>,
     /// The duration of the earlier segments of a long event (RFC 4733 §2.5.1.3).
@@ -32,6 +34,9 @@ pub(super) struct Keypad {
 }
 
 impl Keypad {
+    pub const fn new(now: Instant) -> Keypad {
+        Keypad { began: now, event: None, earlier_ms: 0, tones: None, tone: None, reported: None }
+    }
     /// Takes an event packet.
     pub fn event(
         &mut self,
@@ -51,6 +56,8 @@ impl Keypad {
                 self.earlier_ms = self.earlier_ms.saturating_add(ms(lasted));
                 false
             }
+            // It began before this keypad did, so the other side has had its start.
+            None if Duration::from_millis(ms(duration).into()) > now.since(self.began) + EVENT_STEP => false,
             _ => true,
         };
         self.earlier_ms *= u32::from(!is_new);
@@ -92,3 +99,5 @@ impl Keypad {
 }
 
 const SAME: Duration = Duration::from_millis(600);
+/// The first packet of an event reports up to one packet time.
+const EVENT_STEP: Duration = Duration::from_millis(20);

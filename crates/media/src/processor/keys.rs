@@ -30,6 +30,11 @@ impl Keys {
         self.queue.is_empty()
     }
 
+    /// Whether a key has had its first step, and not its last.
+    pub const fn is_running(&self) -> bool {
+        self.steps > 0
+    }
+
     pub fn report(&mut self, now: Instant, key: Key) {
         let has_room = self.queue.len() < QUEUED_MAX;
         match self.queue.back_mut().filter(|(held, _)| !held.is_over) {

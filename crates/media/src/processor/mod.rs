@@ -1,7 +1,7 @@
 //! The processor: an endpoint that works on samples. It transcodes, encodes playback, and feeds attachments.
 //!
-//! Each peer's packets are decoded once. There is no jitter buffer: audio leaves as it arrives, a loss is concealed when the
-//! next packet shows it, and a late packet is dropped.
+//! Each peer's packets are decoded once. Audio that is in order leaves as it arrives. A packet after a gap waits up to 60 ms
+//! for the missing one; then the loss is concealed, and that one is dropped if it still comes.
 
 mod attachments;
 mod fork;
@@ -9,6 +9,7 @@ mod inbound;
 mod keypad;
 mod keys;
 mod outbound;
+mod reorder;
 mod reports;
 mod source;
 mod stream;
@@ -21,7 +22,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use codec::{Rate, decode};
-use env::{Attachment, AttachmentOutput, Audio, BotCommand, DigitMethod, Law, RelaySide};
+use env::{
+    Attachment, AttachmentOutput, Audio, AudioFormat, BotCommand, DigitMethod, EventFormat, Law, RelaySide,
+};
 use machine::Instant;
 
 use crate::events::Event;
@@ -30,6 +33,7 @@ use attachments::Attachments;
 use inbound::Inbound;
 use keypad::Keypad;
 use outbound::Outbound;
+use reorder::{Arrival, Reorder};
 use reports::Reports;
 
 /// A packet that the processor has generated.
@@ -54,6 +58,7 @@ struct Chunk<'a> {
 /// The processor's state for one peer.
 #[derive(Debug)]
 struct Peer {
+    reorder: Reorder,
     inbound: Inbound,
     keypad: Keypad,
     /// Absent without a format.
@@ -80,8 +85,9 @@ pub(crate) struct Processor {
 impl Processor {
     pub fn new(now: Instant, audio: Audio) -> Processor {
         let peer = || Peer {
+            reorder: Reorder::default(),
             inbound: Inbound::default(),
-            keypad: Keypad::default(),
+            keypad: Keypad::new(now),
             outbound: None,
             reports: Reports::new(now),
         };
@@ -104,6 +110,8 @@ impl Processor {
 
     /// Applies the formats of a new offer or answer.
     pub fn update(&mut self, now: Instant, audio: Audio) {
+        // They have the payload types of the old formats.
+        self.release_held(now);
         for side in SIDES {
             let (other, ssrc) =
                 (audio.of(side.other()).filter(|_| audio.is_transcoded).map(|it| it.codec), self.next_ssrc());
@@ -133,9 +141,19 @@ impl Processor {
 
     /// Whether a side gets audio or digits of our own, in place of the other side's RTP.
     pub fn occupies(&self, side: RelaySide) -> bool {
+        self.plays_to(side) || self.sends_keys_to(side)
+    }
+
+    fn sends_keys_to(&self, side: RelaySide) -> bool {
         let [ingress, egress] = &self.peers;
         let peer = if side == RelaySide::Ingress { ingress } else { egress };
-        self.plays_to(side) || peer.outbound.as_ref().is_some_and(Outbound::has_keys)
+        peer.outbound.as_ref().is_some_and(Outbound::has_keys)
+    }
+
+    /// Whether a side's audio and digits reach the other side through the processor. While that side is sent a digit of ours,
+    /// the link to it is paused, so a digit that is pressed meanwhile queues behind that one.
+    fn carries(&self, from: RelaySide) -> bool {
+        (self.transcodes() || self.sends_keys_to(from.other())) && !self.plays_to(from.other())
     }
 
     fn plays_to(&self, side: RelaySide) -> bool {
@@ -148,35 +166,78 @@ impl Processor {
 
     /// Takes a decrypted packet of a peer.
     pub fn receive(&mut self, now: Instant, side: RelaySide, packet: Packet, buffer: &[u8]) {
-        let (transcodes, is_heard, is_listened) =
-            (self.transcodes(), !self.plays_to(side.other()), self.plays_to(side));
         let Some(header) = packet.header() else {
             return of(&mut self.peers, side).reports.received_rtcp(now, packet.bytes(buffer));
         };
-        if !transcodes && !is_listened && self.attachments.is_empty() {
+        let payload = unpadded(packet, buffer);
+        let is_decoded =
+            self.transcodes() || self.carries(side) || self.plays_to(side) || !self.attachments.is_empty();
+        let peer = of(&mut self.peers, side);
+        if !is_decoded {
+            // A digit that has begun on the link must not begin again if the processor takes over.
+            if let Some(events) = self.audio.of(side).and_then(|format| events_of(format, &header)) {
+                peer.keypad.event(now, &header, payload, events.clock_rate);
+            }
+            peer.reorder = Reorder::default();
             return;
         }
-        let payload = unpadded(packet, buffer);
+        if let Some(format) = self.audio.of(side) {
+            peer.reports.received_rtp(now, &header, format.codec.clock_rate());
+        }
+        match peer.reorder.receive(now, &header, payload) {
+            Arrival::Passes => self.process(now, side, &header, payload),
+            Arrival::Waits => {}
+            Arrival::Restarts => {
+                self.release_held_of(now, side);
+                of(&mut self.peers, side).reorder.passed(&header);
+                self.process(now, side, &header, payload);
+            }
+        }
+        self.release_due(now, side);
+    }
+
+    /// Processes the packets that wait for an earlier one, without that one.
+    pub fn release_held(&mut self, now: Instant) {
+        for side in SIDES {
+            self.release_held_of(now, side);
+        }
+    }
+
+    fn release_held_of(&mut self, now: Instant, side: RelaySide) {
+        while let Some(held) = of(&mut self.peers, side).reorder.take_next() {
+            self.process(now, side, &held.header, &held.payload);
+        }
+    }
+
+    fn release_due(&mut self, now: Instant, side: RelaySide) {
+        while let Some(held) = of(&mut self.peers, side).reorder.poll(now) {
+            self.process(now, side, &held.header, &held.payload);
+        }
+    }
+
+    /// Decodes an RTP packet whose turn has come, and passes its audio or digit on.
+    fn process(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
+        let (is_carried, is_heard, is_listened) =
+            (self.carries(side), !self.plays_to(side.other()), self.plays_to(side));
         let Processor { audio, peers: [ingress, egress], attachments, packets, events, listener, .. } = self;
         let (peer, far) = if side == RelaySide::Ingress { (ingress, egress) } else { (egress, ingress) };
         let Some(format) = audio.of(side) else {
             // After a late offer, G.711 or G.722 may arrive before the answer that gives the format.
             if !matches!(header.payload, 0 | 8 | 9) {
-                attachments.pass(now, side, &header, payload, packets);
+                attachments.pass(now, side, header, payload, packets);
             }
             return;
         };
-        peer.reports.received_rtp(now, &header, format.codec.clock_rate());
-        let mut far = far.outbound.as_mut().filter(|_| transcodes && is_heard);
+        let mut far = if is_carried { far.outbound.as_mut() } else { None };
         // Tones stay in the audio if both peers use them.
         let converts_tones =
             format.digits == DigitMethod::Tones && far.as_ref().is_some_and(|it| !it.takes_tones());
-        let event = format.received_events.iter().find(|it| it.payload == header.payload);
+        let event = events_of(format, header);
         let codec =
             format.received.iter().find(|(payload, _)| *payload == header.payload).map(|(_, codec)| *codec);
-        let mut key = event.and_then(|it| peer.keypad.event(now, &header, payload, it.clock_rate));
+        let mut key = event.and_then(|it| peer.keypad.event(now, header, payload, it.clock_rate));
         let mut is_converted = key.is_some();
-        if let Some(decoded) = peer.inbound.decode(&header, payload, codec.filter(|_| event.is_none())) {
+        if let Some(decoded) = peer.inbound.decode(header, payload, codec.filter(|_| event.is_none())) {
             if is_listened || converts_tones {
                 key = peer.keypad.audio(now, decoded.narrow.samples, format.is_relaxed);
                 is_converted = converts_tones;
@@ -194,10 +255,12 @@ impl Processor {
                 );
             }
         } else if event.is_none() && is_heard {
-            attachments.pass(now, side, &header, payload, packets);
+            attachments.pass(now, side, header, payload, packets);
         }
         let Some(key) = key else { return };
-        far.into_iter().filter(|_| is_converted).for_each(|far| far.key(now, key));
+        if is_converted && let Some(far) = far {
+            far.key(now, key);
+        }
         if key.is_new && *listener == Some(side) {
             events.push_back((side, Event::Digit(key.key)));
         }
@@ -227,7 +290,7 @@ impl Processor {
         if is_from_peer && to == RelaySide::Egress {
             self.attachments.digit(key);
         }
-        let is_sent = !is_from_peer || (self.transcodes() && !self.plays_to(to));
+        let is_sent = !is_from_peer || self.carries(to.other());
         if let Some(outbound) = of(&mut self.peers, to).outbound.as_mut().filter(|_| is_sent) {
             outbound.key(now, keypad::Key { key, ms: ms.into(), is_new: true, is_over: true });
         }
@@ -235,6 +298,9 @@ impl Processor {
 
     /// Does what is due every 20 ms: digits, a bot's audio, RTCP, and the parts of recordings.
     pub fn tick(&mut self, now: Instant) {
+        for side in SIDES {
+            self.release_due(now, side);
+        }
         if now.since(self.next_tick) > LATE {
             self.next_tick = now;
         }
@@ -295,6 +361,11 @@ const fn of<T>([ingress, egress]: &mut [T; 2], side: RelaySide) -> &mut T {
         RelaySide::Ingress => ingress,
         RelaySide::Egress => egress,
     }
+}
+
+/// The format of a packet that is a telephone event.
+fn events_of(format: &AudioFormat, header: &RtpHeader) -> Option<EventFormat> {
+    format.received_events.iter().find(|events| events.payload == header.payload).copied()
 }
 
 /// The payload without its padding (RFC 3550 §5.1).

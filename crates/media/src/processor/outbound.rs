@@ -26,6 +26,8 @@ pub(super) struct Outbound {
     /// Samples that do not fill a packet yet.
     pending: Vec<i16>,
     source: Source,
+    /// The source for another clock rate, which waits for the end of a running event.
+    next_source: Option<Source>,
     keys: Keys,
     /// The timestamp of the event that is being sent.
     event: u32,
@@ -46,6 +48,7 @@ impl Outbound {
             resampler,
             pending,
             source,
+            next_source: None,
             keys,
             event,
             segments: Segments::default(),
@@ -56,13 +59,24 @@ impl Outbound {
     /// Applies a new format. Another clock rate needs another SSRC (RFC 7160 §4.1).
     pub fn update(&mut self, format: &AudioFormat, rate: Rate, ssrc: u32) {
         if (format.codec, rate) != (self.format.codec, self.rate) {
-            (self.encoder, self.rate) = (None, rate);
+            self.encoder = None;
+            self.rate = rate;
             self.pending.clear();
         }
-        if format.codec.clock_rate() != self.source.clock_rate() {
-            self.source = Source::new(Instant::ZERO, ssrc, format.codec.clock_rate());
+        let clock_rate = format.codec.clock_rate();
+        self.next_source =
+            (clock_rate != self.source.clock_rate()).then(|| Source::new(Instant::ZERO, ssrc, clock_rate));
+        self.format = format.clone();
+        self.is_interrupted = true;
+        self.switch_source();
+    }
+
+    /// A receiver knows an event by its source and timestamp, and would count the rest of it as another.
+    fn switch_source(&mut self) {
+        let is_in_event = self.keys.is_running() && matches!(self.format.digits, DigitMethod::Events(_));
+        if !is_in_event && let Some(source) = self.next_source.take() {
+            self.source = source;
         }
-        (self.format, self.is_interrupted) = (format.clone(), true);
     }
 
     pub const fn source(&self) -> &Source {
@@ -177,6 +191,7 @@ impl Outbound {
         }
         self.flush(now, out);
         self.is_interrupted = true;
+        self.switch_source();
         None
     }
 

@@ -43,6 +43,11 @@ impl RelaySession {
                 self.link_from(side).into_iter().zip(translation).for_each(|(link, it)| link.translate(it));
             }
         }
+        if let Some(player) = self.router.player_mut(PLAYER)
+            && let Some(format) = player.side().and_then(|side| known.of(side))
+        {
+            player.follow(format);
+        }
         let transcodes = known.is_transcoded && known.egress.is_some() && !known.is_translated();
         match self.router.processor_mut(PROCESSOR) {
             Some(processor) => processor.update(now, known),
@@ -104,7 +109,10 @@ impl RelaySession {
 
     /// Removes all attachments. The last parts of recordings are then in [`RelaySession::poll_attached`].
     pub fn detach_all(&mut self, now: Instant) {
-        self.router.processor_mut(PROCESSOR).into_iter().for_each(|it| it.attachments().clear(now));
+        if let Some(processor) = self.router.processor_mut(PROCESSOR) {
+            processor.release_held(now);
+            processor.attachments().clear(now);
+        }
     }
 
     /// Keeps all audio from recorders, files, listeners and the trace, or ends that.
@@ -112,7 +120,11 @@ impl RelaySession {
         if let Some(capture) = self.router.capture_mut() {
             capture.set_paused(is_paused);
         }
-        self.processor(now).into_iter().for_each(|it| it.attachments().set_paused(is_paused));
+        if let Some(processor) = self.processor(now) {
+            // A packet counts as paused or not by the time of its arrival.
+            processor.release_held(now);
+            processor.attachments().set_paused(is_paused);
+        }
         self.relink(now);
     }
 
