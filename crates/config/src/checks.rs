@@ -431,6 +431,7 @@ fn secured<'a>(
     if settings.media.srtp != Srtp::Required {
         return;
     }
+    recorded_in_clear(item, settings, problems);
     let path = ["media", "srtp"];
     let given = item.node.key_span_at(&path).is_some();
     let here = if given { item.node.span_at(&path, None) } else { item.name_span() };
@@ -453,6 +454,23 @@ fn secured<'a>(
         let message = "media must be secured, and this target is not reached over TLS".to_owned();
         let hint = Some("add ;transport=tls, or say media.srtp = \"optional\"".to_owned());
         problems.error(item.file, &item.node.span_at(path, Some(at)), message, hint);
+    }
+}
+
+/// RFC 7866 §12: a recording should be at least as secure as its call.
+fn recorded_in_clear(item: &Item, settings: &Settings, problems: &mut Problems<'_>) {
+    for (at, recorder) in settings.recording.siprec.iter().enumerate() {
+        if recorder.target.transport() != Transport::Tls || !settings.recording.siprec_srtp {
+            let message =
+                "media.srtp is `required`, but this recorder gets the audio as plain RTP".to_owned();
+            let hint = "give the recorder a sips: URI, and leave recording.siprec_srtp on".to_owned();
+            problems.warning(
+                item.file,
+                &item.node.span_at(&["recording", "siprec"], Some(at)),
+                message,
+                Some(hint),
+            );
+        }
     }
 }
 

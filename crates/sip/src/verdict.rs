@@ -450,9 +450,11 @@ fn check_body(message: &Message<'_>, method: Method<'_>) -> Result<(), Cause> {
         }
         let readable =
             |t: &MediaType<'_>| t.is(b"application", b"sdp") || t.kind.eq_ignore_ascii_case(b"multipart");
-        // A recorder asks for a snapshot with it (RFC 7866 §9.2).
-        let is_of_recorder =
-            |t: &MediaType<'_>| method == Method::Update && t.is(b"application", b"rs-metadata-request");
+        // A recorder asks for a snapshot with it. RFC 7866 §9.2, RFC 7865 and their drafts name three types.
+        let is_of_recorder = |t: &MediaType<'_>| {
+            let subtypes: [&[u8]; 3] = [b"rs-metadata", b"rs-metadata+xml", b"rs-metadata-request"];
+            method == Method::Update && subtypes.iter().any(|subtype| t.is(b"application", subtype))
+        };
         if content_type.is_some_and(|t| !readable(&t) && !is_of_recorder(&t)) {
             return Err(Cause::MediaType);
         }

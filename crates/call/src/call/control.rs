@@ -30,6 +30,11 @@ impl Call {
         for party in self.recorded_parties() {
             self.begin_services().start(&party);
         }
+        if self.services.is_some()
+            && let Some(invite) = self.invitation.as_ref().map(|invitation| invitation.message().clone())
+        {
+            self.begin_services().note_ids(&invite.view());
+        }
     }
 
     fn recorded_parties(&self) -> Vec<Party> {

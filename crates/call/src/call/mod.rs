@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, WallTime};
-use record::{CallCommand, CallId, CdrEvent, End, HangupBy, LegQuality, Outcome, Refuse, Side};
+use record::{CallCommand, CallId, CdrEvent, Change, End, HangupBy, LegQuality, Outcome, Refuse, Side};
 use sip::Method;
 use trunk::Resources;
 
@@ -91,6 +91,7 @@ impl Call {
         match screened {
             Screened::Admit(admit) => {
                 *media = Media::new(cx, &admit, described(&invite), secures);
+                media.note_record_aware(Side::Ingress, &invite.view());
                 cx.note_admission(&admit);
                 if cx.source(Side::Ingress, flow).names_a_hidden_address(&invite.view()) {
                     cx.note(CdrEvent::PrivateAddressFromCaller);
@@ -411,6 +412,7 @@ impl Call {
         self.connect_placed();
         self.run(|it| it.tend());
         self.tend_ringing_checks();
+        self.tend_waiting_join();
         // A replacement is checked when it is committed, before its audio flows, and when it is proposed, for a successor.
         self.inherit_pause_of_new_leg();
         while let Some(hangup) = self.transfers.is_some().then(|| self.transferring().tend()).flatten() {
@@ -420,6 +422,18 @@ impl Call {
         while let Some(hangup) = self.serving().and_then(|mut it| it.tend()) {
             self.hang_up(hangup);
         }
+    }
+
+    fn tend_waiting_join(&mut self) {
+        if self.transfers.is_none() {
+            return;
+        }
+        if self.transferring().is_ack_overdue() {
+            self.cx.lazy(Change::Acked(None));
+            self.end_setup();
+        }
+        let final_status = self.final_status();
+        self.transferring().tend_waiting_join(final_status);
     }
 
     /// Ends the handling of an input or timer, and the call once no work is left.

@@ -48,6 +48,9 @@ impl Call {
             invite.as_ref().map(|it| Box::new(Invitation::restore(&cx, it.clone(), record.admit.ingress)));
         let media = Media::restore(&cx, record, invite.as_ref().map(described).unwrap_or_default());
         let mut call = Call::empty(cx, media);
+        if let (Some(invite), None) = (&invite, &record.transfers) {
+            call.media.note_record_aware(Side::Ingress, &invite.view());
+        }
         call.abandoned = Abandoned::restore(record, call.cx.resources());
         match &record.phase {
             Phase::Ringing { early, cancelled } => {

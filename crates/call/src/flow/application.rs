@@ -459,7 +459,16 @@ impl Runner<'_> {
     }
 
     /// The attempt that adds these targets to the plan.
-    fn attempt_at(&mut self, onward: Vec<Target>) -> Attempt {
+    fn attempt_at(&mut self, mut onward: Vec<Target>) -> Attempt {
+        // The header fields of a look-up are for whoever answers in the end.
+        let reached =
+            self.app.admit.plan.targets.iter().rfind(|target| match &self.app.ivr.state.without_flow {
+                Some(()) => target.stream().is_some(),
+                None => target.flow() == Some(self.app.ivr.state.flow.as_str()),
+            });
+        for target in &mut onward {
+            target.headers = reached.and_then(|reached| reached.headers.clone());
+        }
         let status = if self.cx.is_answered() { 200 } else { 302 };
         let ended = self.app.ended.take().unwrap_or(AttemptEnd { status, at: self.cx.wall() });
         let from_target = u16::try_from(self.app.admit.plan.targets.len()).unwrap_or(u16::MAX);

@@ -4,10 +4,11 @@ use bytes::Bytes;
 use record::Side;
 use sdp::{Anchor, Codecs, Direction, Rewrite, Session, Streams};
 use smallvec::SmallVec;
+use trunk::settings::Dtmf;
 
 use crate::base::identity::Identity;
 use crate::media::Media;
-use crate::media::digits::{has_digits, takes_events};
+use crate::media::digits::{has_digits, mode, takes_events};
 use crate::media::security::Said;
 use crate::wire::reject::{self, Answer};
 
@@ -74,7 +75,9 @@ impl Media {
             let known: Option<SmallVec<[_; 8]>> = theirs.map(|theirs| theirs.codecs().collect());
             payloads.extend(media.codecs().filter_map(|codec| {
                 if codec.is_telephone_event() {
-                    let is_had = takes_events(identity.settings(to)) && theirs.is_none_or(has_digits);
+                    let has_far_digits =
+                        theirs.is_none_or(has_digits) || mode(identity, to.other()) == Some(Dtmf::Info);
+                    let is_had = takes_events(identity.settings(to)) && has_far_digits;
                     return is_had.then_some(codec.payload);
                 }
                 let same = |it: &sdp::Codec<'_>| it.payload == codec.payload && it.is(codec.name);

@@ -21,6 +21,12 @@ pub(crate) fn takes_events(settings: Option<&Settings>) -> bool {
     settings.is_none_or(|settings| settings.media.dtmf == Dtmf::Rfc4733)
 }
 
+/// The DTMF mode of a side's leg; `None` if it has none. An internal leg always carries events, so each of two joined
+/// calls converts for its own party.
+pub(crate) fn mode(identity: &Identity, side: Side) -> Option<Dtmf> {
+    if identity.is_internal(side) { Some(Dtmf::Rfc4733) } else { Some(identity.settings(side)?.media.dtmf) }
+}
+
 fn takes_info(settings: Option<&Settings>) -> bool {
     settings.is_some_and(|settings| settings.media.dtmf == Dtmf::Info)
 }
@@ -46,15 +52,14 @@ impl Events {
         said: Said<'_>,
         told: impl Fn(u32) -> Option<EventFormat>,
     ) -> Events {
-        let (own, far) = (identity.settings(to), identity.settings(to.other()));
+        let (own, far) = (mode(identity, to), mode(identity, to.other()));
         let known = theirs.audio().and_then(Media::events);
-        let wanted = takes_events(own);
+        let wanted = own.is_none_or(|mode| mode == Dtmf::Rfc4733);
         // INFO works with any codec. Tones in G.722 and Opus need transcoding, which only `inband` asks for.
-        let has_tones = |name: &str| {
-            far.is_some_and(|it| it.media.dtmf == Dtmf::Inband) && env::AudioCodec::from_name(name).is_some()
+        let has_tones = |name: &str| far == Some(Dtmf::Inband) && env::AudioCodec::from_name(name).is_some();
+        let is_convertible = |codec: Codec<'_>| {
+            law_of(codec.name).is_some() || far == Some(Dtmf::Info) || has_tones(codec.name)
         };
-        let is_convertible =
-            |codec: Codec<'_>| law_of(codec.name).is_some() || takes_info(far) || has_tones(codec.name);
         let has_both = || own.is_some() && far.is_some();
         match (said, known) {
             (Said::Offer, Some(_)) if wanted => Events::AsTheyAre,
@@ -209,8 +214,10 @@ enum Way {
 
 /// The digit and its duration in milliseconds from a side's INFO, if the far side uses another DTMF mode.
 pub(crate) fn to_convert(identity: &Identity, side: Side, request: &Message<'_>) -> Option<(char, u16)> {
-    let (own, far) = (identity.settings(side), identity.settings(side.other()));
-    (takes_info(own) && far.is_some() && !takes_info(far)).then(|| digit_in(request)).flatten()
+    match (mode(identity, side), mode(identity, side.other())) {
+        (Some(Dtmf::Info), Some(Dtmf::Rfc4733 | Dtmf::Inband)) => digit_in(request),
+        _ => None,
+    }
 }
 
 /// The digit in an INFO, as telephones write it, and for how many milliseconds it was pressed: `Signal=5` and `Duration=160`, or

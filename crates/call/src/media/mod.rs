@@ -4,6 +4,7 @@ pub(crate) mod anchoring;
 mod answers;
 pub(crate) mod digits;
 pub(crate) mod early_session;
+pub(crate) mod indication;
 pub(crate) mod latch;
 mod offers;
 mod place;
@@ -73,6 +74,10 @@ pub(crate) struct Media {
     samples: Samples,
     /// Whether this is an emergency call. Kept until the caller's ACK.
     is_emergency: bool,
+    /// Whether each peer supports `record-aware`.
+    is_record_aware: Sides<bool>,
+    /// The state that such a peer is told, from the first recording on.
+    indication: Option<indication::Indication>,
     /// A message that waits for ports.
     held: Option<Box<(OwnedMessage, Flow)>>,
     /// Upper bounds of the SRTP packet indices.
@@ -171,6 +176,10 @@ impl Media {
             Sides::from_fn(|it| identity.context().media_place(leg(it).flow, c_address(&leg(it).remote_sdp)));
         media.under_tls =
             Sides::from_fn(|it| leg(it).flow.is_confidential() && !(it == Side::Egress && is_in_flow));
+        if record.services.is_some() {
+            media.is_record_aware =
+                Sides::from_fn(|side| indication::attribute(&leg(side).local_sdp).is_some());
+        }
         media.versions = Sides::from_fn(|side| o_version(&leg(side).local_sdp));
         media.origins = Sides::from_fn(|side| o_address(&leg(side).local_sdp));
         if is_in_flow {
@@ -338,9 +347,13 @@ impl Media {
     }
 
     /// The caller's offer as a callee gets it along `flow`; empty where there is none. The same attempt offers the
-    /// same, at a successor too.
-    pub fn egress_offer(&mut self, identity: &Identity, flow: Flow) -> Result<Bytes, Answer> {
+    /// same, at a successor too. `earlier` is the number of INVITEs before this one with the same Call-ID.
+    pub fn egress_offer(&mut self, identity: &Identity, flow: Flow, earlier: u16) -> Result<Bytes, Answer> {
         self.restart();
+        if self.refusals > 0 {
+            // The callee has refused another offer of this session (RFC 3264 §8).
+            self.versions.egress = earlier.into();
+        }
         self.places.egress = identity.context().media_place(flow, None);
         let offer = self.invited();
         (self.asks_offer, self.under_tls.egress) = (offer.is_empty(), flow.is_confidential());

@@ -13,7 +13,7 @@ use crate::media::security::{Said, is_secured_as};
 use crate::media::transcoding::is_listed;
 use crate::wire::allowed::{Allowed, Choice};
 use crate::wire::reject::{self, Answer};
-use crate::wire::sdp_lines::{continued, has_fax, lines_of_media};
+use crate::wire::sdp_lines::{has_fax, lines_of_media};
 
 impl Media {
     /// Rewrites the far side's SDP for `to`: our ports, the far side's codecs. An offer is cut to what both parties
@@ -47,7 +47,7 @@ impl Media {
         let ours = self.rewrite(identity, to, body, how)?;
 
         // After a transfer the far side's origin is another, and the peer's session goes on (RFC 3264 §8).
-        Ok(if self.is_spliced(identity) { continued(&self.ours(to), ours) } else { ours })
+        Ok(if self.is_spliced(identity) { self.continued(to, ours) } else { ours })
     }
 
     fn rewrite(
@@ -200,7 +200,7 @@ impl Media {
             anchor,
             ..rewrite
         }) {
-            Ok(bytes) => Ok(bytes.into()),
+            Ok(bytes) => Ok(self.indicated(to, bytes)),
             Err(RewriteError::NoCommonCodec) => Err(reject::no_common_codec(session)),
             Err(other) => Err(reject::media(format!("media.ports: {other}"))),
         }

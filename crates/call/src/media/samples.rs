@@ -57,8 +57,8 @@ impl Media {
                     samples.max(if recording.required { Samples::Required } else { Samples::Preferred });
             }
         }
-        if let [Some(caller), Some(callee)] = settings
-            && (caller.media.dtmf == Dtmf::Inband) != (callee.media.dtmf == Dtmf::Inband)
+        if let [Some(caller), Some(callee)] = Side::BOTH.map(|side| super::digits::mode(identity, side))
+            && (caller == Dtmf::Inband) != (callee == Dtmf::Inband)
         {
             samples = samples.max(Samples::Preferred);
         }

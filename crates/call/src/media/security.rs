@@ -159,6 +159,7 @@ impl Media {
         *self.versions.of_mut(side) = o_version(&described.ours);
         *self.origins.of_mut(side) = o_address(&described.ours);
         *self.under_tls.of_mut(side) = flow.is_confidential();
+        *self.is_record_aware.of_mut(side) = false;
         self.marks.retain(|mark| mark.side != side);
         self.latches.iter_mut().for_each(|latches| *latches.of_mut(side) = Latch::default());
         if let Some(known) = self.described_mut(side) {

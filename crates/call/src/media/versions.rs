@@ -6,8 +6,9 @@ use record::{CallRecord, Side};
 use sdp::Origin;
 
 use crate::base::identity::Identity;
+use crate::base::sides::Sides;
 use crate::media::Media;
-use crate::wire::sdp_lines::{o_version, under_version};
+use crate::wire::sdp_lines::{o_version, under_version, with_origin_of};
 
 /// More SDP versions than any callee sends while it rings.
 const UNKNOWN_VERSIONS: u64 = 64;
@@ -27,8 +28,25 @@ impl Media {
 
     /// The next version of a side's `o=` line.
     pub(super) fn next_version(&mut self, side: Side) -> u64 {
-        *self.versions.of_mut(side) += 1;
-        *self.versions.of(side)
+        let version = self.versions.of_mut(side);
+        *version = version.saturating_add(1);
+        *version
+    }
+
+    /// Another party's SDP as the next version of the session that a side has. The version follows the last one that was
+    /// sent, even if that offer was refused.
+    pub(super) fn continued(&mut self, to: Side, body: Bytes) -> Bytes {
+        let before = self.ours(to);
+        if body.is_empty() || before.is_empty() {
+            return body;
+        }
+        let body = with_origin_of(&before, &body);
+        if body == before {
+            return body;
+        }
+        let last = self.versions.of_mut(to);
+        *last = o_version(&before).max(*last).saturating_add(1);
+        under_version(&body, *last)
     }
 
     /// Skips `o=` versions that the previous owner may have sent without committing them.
@@ -51,6 +69,10 @@ impl Media {
     pub fn pass_versions(&mut self, record: &CallRecord, time: ClusterTime) {
         let passed = u64::try_from(time.since(record.moments.attempt).as_millis()).unwrap_or_default();
         let before = u64::from(record.attempt) * VERSIONS_OF_AN_ATTEMPT;
+        if !self.is_anchored() && record.transfers.is_some() {
+            // These versions began with a peer's, which may be any number.
+            self.versions = Sides::from_fn(|side| self.versions.of(side).saturating_add(passed));
+        }
         self.versions.ingress = self.versions.ingress.max(before + passed);
         if self.offers().is_none() || self.early().iter().any(|session| !session.callee.is_empty()) {
             self.versions.egress = self.versions.egress.max(passed);

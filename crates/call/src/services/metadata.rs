@@ -2,24 +2,40 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use record::Side;
+use record::{RecorderLeg, Side};
 use sdp::{Direction, Session};
 
 use super::offer::Offer;
 use crate::base::identity::Identity;
 use crate::dialogs::leg::Role;
 
-pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>) -> String {
+pub(super) fn snapshot(identity: &Identity, offer: &Offer<'_>, recorder: &RecorderLeg) -> String {
+    let session_id = offer
+        .record
+        .session_id
+        .as_deref()
+        .map(|id| format!("<sipSessionID>{}</sipSessionID>", escaped(id)))
+        .unwrap_or_default();
+    let user_to_user =
+        offer.record.user_to_user.as_deref().map(|data| extension("userToUser", data)).unwrap_or_default();
     let (session, began) = (id(identity, "session"), offer.record.began_at.to_rfc3339());
     let participants = Side::BOTH.map(|side| participant(identity, offer, side));
     let streams = ["stream 1", "stream 2"].map(|name| id(identity, name));
     let mut xml = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\r\n<recording xmlns=\"urn:ietf:params:xml:ns:recording:1\">\
-         <datamode>complete</datamode><session session_id=\"{session}\"><start-time>{began}</start-time></session>"
+         <datamode>complete</datamode><session session_id=\"{session}\">{session_id}<start-time>{began}</start-time>\
+         {user_to_user}</session>"
     );
-    for (id, aor) in &participants {
-        xml +=
-            &format!("<participant participant_id=\"{id}\"><nameID aor=\"{}\"/></participant>", escaped(aor));
+    for ((id, aor), side) in participants.iter().zip(Side::BOTH) {
+        xml += &format!("<participant participant_id=\"{id}\"><nameID aor=\"{}\"/>", escaped(aor));
+        // The other leg's Call-ID may name a host that is not this party's business.
+        if identity.party_of(side).is_some_and(|party| *party.name() == recorder.party)
+            && let Some(dialog) = offer.dialogs.dialog(side)
+        {
+            xml += &extension("callId", &dialog.state().call_id);
+            xml += &extension("party", &recorder.party);
+        }
+        xml += "</participant>";
     }
     for (label, stream) in (1..).zip(&streams) {
         xml += &format!(
@@ -76,6 +92,11 @@ fn direction(offer: &Offer<'_>, side: Side) -> Direction {
 fn id(identity: &Identity, name: &str) -> String {
     let digest = identity.secret().digest(&[b"metadata", &identity.id().0.to_be_bytes(), name.as_bytes()]);
     BASE64.encode((digest & !(0xF << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62).to_be_bytes())
+}
+
+/// An element of our own , in a namespace that the schema of RFC 7865 lets a recorder ignore.
+fn extension(name: &str, text: &str) -> String {
+    format!("<{name} xmlns=\"urn:banyan:recording:1\">{}</{name}>", escaped(text))
 }
 
 fn escaped(text: &str) -> String {

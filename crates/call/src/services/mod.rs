@@ -3,6 +3,7 @@
 //! All of it is in one record. A change is committed before a recorder is sent anything that depends on it, so a successor
 //! continues the same dialogs and files.
 
+mod indication;
 mod metadata;
 mod offer;
 mod orders;
@@ -18,7 +19,7 @@ use machine::{ClusterTime, Instant};
 use record::{
     CdrEvent, Change, Facts, Flow, Listener, RecordedFile, RecorderLeg, ServiceRecord, Side, recording_name,
 };
-use sip::OwnedMessage;
+use sip::{Message, OwnedMessage};
 use trunk::settings::{Recording, RecordingFormat, SiprecMode};
 use trunk::{Hop, Name, Party, RecorderUri, Word as _};
 
@@ -31,7 +32,7 @@ use crate::media::{Media, playback};
 use crate::wire::bot::StreamFacts;
 
 use offer::Offer;
-use recorder::Recorder;
+use recorder::{DIALOG_GONE, HUNG_UP, Recorder};
 
 /// The services of a call. A call that has none has no such state.
 #[derive(Debug)]
@@ -44,6 +45,8 @@ pub(crate) struct Services {
     stream: u8,
     /// With those that have failed, until their dialogs have ended.
     recorders: Vec<Recorder>,
+    /// How often a recorder that had ended its dialog was called again.
+    recalls: u8,
     /// Digits that wait for the commit of their order.
     digits: Vec<(Side, String)>,
     is_changed: bool,
@@ -94,13 +97,14 @@ impl Services {
     }
 
     fn of(cx: &Scope, media: &Media, record: ServiceRecord, passed: Duration) -> Box<Services> {
-        let recorders = record.recorders.iter().map(|leg| Recorder::new(cx, leg.clone())).collect();
+        let recorders = record.recorders.iter().map(|leg| Recorder::restore(cx, leg.clone())).collect();
         let (stream, clock) = (playback::stream(media).unwrap_or(0), (cx.now(), passed));
         Box::new(Services {
             record,
             clock,
             stream,
             recorders,
+            recalls: 0,
             digits: Vec::new(),
             is_changed: false,
             lost: None,
@@ -216,6 +220,19 @@ impl Serving<'_> {
                 self.add_recorder(party.name(), uris, (is_required, *siprec_srtp));
             }
         }
+    }
+
+    /// Keeps the ids in the caller's INVITE by which a recorder finds the call in other systems.
+    pub fn note_ids(&mut self, invite: &Message<'_>) {
+        if self.state.recorders.is_empty() || !self.cx.context().bindings.records_events() {
+            return;
+        }
+        let value = |name: &[u8]| {
+            let value = std::str::from_utf8(invite.find(name)?).ok()?;
+            (value.len() <= ID_MAX && !value.contains(char::is_control)).then(|| value.to_owned())
+        };
+        self.state.record.session_id = value(b"Session-ID");
+        self.state.record.user_to_user = value(b"User-to-User");
     }
 
     /// Keeps a restored call that was answered without a possible recording, as an older release allowed. Its CDR has the failure.
@@ -399,6 +416,7 @@ impl Serving<'_> {
         if !is_committing(self.cx) || self.cx.has_ended() {
             self.send_digits();
             self.tend_recorders();
+            self.indicate_recording();
         }
         let legs: Vec<RecorderLeg> = self.state.recorders.iter().filter_map(Recorder::leg).cloned().collect();
         if (std::mem::take(&mut self.state.is_changed) || legs != self.state.record.recorders)
@@ -447,7 +465,17 @@ impl Serving<'_> {
         }
         for (leg, why) in failed {
             self.state.note_with(CdrEvent::SiprecFailed, why);
-            self.add_recorder(&leg.party, &leg.fallbacks, (leg.is_required, leg.wants_srtp));
+            let terms = (leg.is_required, leg.wants_srtp);
+            if leg.fallbacks.is_empty()
+                && [HUNG_UP, DIALOG_GONE].contains(&why)
+                && self.state.recalls < RECALLS_MAX
+            {
+                self.state.recalls += 1;
+                self.add_recorder(&leg.party, std::slice::from_ref(&leg.uri), terms);
+                self.state.recorders.last_mut().expect("it was just added").wait_for_restart(self.cx.now());
+            } else {
+                self.add_recorder(&leg.party, &leg.fallbacks, terms);
+            }
             if leg.is_required
                 && !self
                     .state
@@ -469,3 +497,7 @@ fn millis(time: Duration) -> u64 {
 /// Above the numbers of a flow's playbacks.
 const PLAYBACKS: u32 = 0x8000_0000;
 const EVENTS_MAX: usize = 64;
+/// A recorder may end a dialog on purpose, so it is not called again for ever.
+const RECALLS_MAX: u8 = 3;
+/// User-to-User has at most 128 octets of data, which are written in hex (RFC 7433 §4).
+const ID_MAX: usize = 384;

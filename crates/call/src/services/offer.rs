@@ -25,7 +25,8 @@ pub(super) struct Offer<'a> {
 impl Offer<'_> {
     /// The multipart body of an INVITE.
     pub fn body(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> Vec<u8> {
-        let (sdp, xml) = (self.sdp(identity, leg, flow, leg.version), metadata::snapshot(identity, self));
+        let (sdp, xml) =
+            (self.sdp(identity, leg, flow, leg.version, None), metadata::snapshot(identity, self, leg));
         format!(
             "--{BOUNDARY}\r\nContent-Type: application/sdp\r\n\r\n{sdp}\r\n--{BOUNDARY}\r\n\
              Content-Type: application/rs-metadata+xml\r\nContent-Disposition: recording-session\r\n\r\n{xml}\r\n--{BOUNDARY}--\r\n"
@@ -35,7 +36,7 @@ impl Offer<'_> {
 
     /// Changes whenever the recorder needs a new INVITE.
     pub fn digest(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow) -> u64 {
-        let (sdp, xml) = (self.sdp(identity, leg, flow, 0), metadata::snapshot(identity, self));
+        let (sdp, xml) = (self.sdp(identity, leg, flow, 0, None), metadata::snapshot(identity, self, leg));
         identity.secret().digest(&[
             sdp.as_bytes(),
             xml.as_bytes(),
@@ -43,8 +44,15 @@ impl Offer<'_> {
         ]) as u64
     }
 
-    /// One stream for each track, with the labels 1 and 2.
-    pub fn sdp(&self, identity: &Identity, leg: &RecorderLeg, flow: Flow, version: u32) -> String {
+    /// One stream for each track, with the labels 1 and 2. It answers `offer`, if there is one.
+    pub fn sdp(
+        &self,
+        identity: &Identity,
+        leg: &RecorderLeg,
+        flow: Flow,
+        version: u32,
+        offer: Option<&[u8]>,
+    ) -> String {
         let places = Side::BOTH.map(|side| self.media.fork_port(identity, (side, self.stream), flow));
         let address =
             |at: std::net::SocketAddr| format!("IN {} {}", if at.is_ipv4() { "IP4" } else { "IP6" }, at.ip());
@@ -57,8 +65,11 @@ impl Offer<'_> {
         let payloads: String = codecs.iter().map(|(payload, _)| format!(" {payload}")).collect();
         let maps: String =
             codecs.iter().map(|(payload, name)| format!("a=rtpmap:{payload} {name}/8000\r\n")).collect();
-        let direction = if self.record.is_paused { "inactive" } else { "sendonly" };
-        for ((_, at), (label, track)) in places.into_iter().zip((1..).zip(Side::BOTH)) {
+        let wanted = offer.map_or([true; 2], received_tracks);
+        for (((_, at), is_wanted), (label, track)) in
+            places.into_iter().zip(wanted).zip((1..).zip(Side::BOTH))
+        {
+            let direction = if is_wanted && !self.record.is_paused { "sendonly" } else { "inactive" };
             let key = key(identity, leg, flow, track);
             sdp += &format!(
                 "m=audio {} {}{payloads}\r\n",
@@ -130,6 +141,12 @@ impl Offer<'_> {
         };
         session.media().iter().any(is_usable).then_some(tracks)
     }
+}
+
+/// For each track, whether a recorder's SDP wants to receive it (RFC 3264 §6.1).
+pub(super) fn received_tracks(sdp: &[u8]) -> [bool; 2] {
+    let Ok(session) = Session::parse(sdp) else { return [true; 2] };
+    [0, 1].map(|index| session.media().get(index).is_none_or(|media| media.direction().receives()))
 }
 
 /// Why a recorder that a tenant has set may not be at an address.

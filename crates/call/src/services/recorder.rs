@@ -13,7 +13,7 @@ use sip::{Message, Method, OwnedMessage};
 use transaction::{ClientInput, Output as Tx};
 use trunk::{Hop, Host, Transport};
 
-use super::offer::{Offer, barred};
+use super::offer::{Offer, barred, received_tracks};
 use super::recorder_requests::{Client, Requests};
 use crate::base::io::{Output, RelayChange};
 use crate::base::scope::Scope;
@@ -32,11 +32,20 @@ pub(super) struct Recorder {
     attached: Option<[Option<ForkTrack>; 2]>,
     /// Why it has failed, until that is reported.
     failure: Option<&'static str>,
+    /// Whether the recorder may have answered a predecessor's INVITE, with another body than ours.
+    is_repeated: bool,
+    /// Whether the current host has sent a provisional response.
+    is_proceeding: bool,
+    /// The CSeq of its last request that raised our SDP's version.
+    renewed_for: Option<u32>,
+    /// A response that waits for the commit of that version.
+    response: Option<(Flow, Bytes)>,
 }
 
 #[derive(Debug)]
 enum State {
-    New,
+    /// It is called at this time.
+    New(Instant),
     /// Its name is looked up, until then at most.
     Locating(Instant),
     /// These hosts are left. The current one must answer by then.
@@ -61,9 +70,34 @@ impl Recorder {
         let state = if leg.session.is_some() {
             State::Up { calm_at: None, probe_at: cx.now() + PROBE }
         } else {
-            State::New
+            State::New(cx.now())
         };
-        Recorder { leg, state, request: None, unacknowledged: None, attached: None, failure: None }
+        Recorder {
+            leg,
+            state,
+            request: None,
+            unacknowledged: None,
+            attached: None,
+            failure: None,
+            is_repeated: false,
+            is_proceeding: false,
+            renewed_for: None,
+            response: None,
+        }
+    }
+
+    /// Gives a recorder that has ended its last dialog the time to restart.
+    pub fn wait_for_restart(&mut self, now: Instant) {
+        assert!(matches!(self.state, State::New(_)), "it has not been called yet");
+        self.state = State::New(now + RESTART);
+    }
+
+    /// Continues a recorder from its record.
+    pub fn restore(cx: &Scope, mut leg: RecorderLeg) -> Recorder {
+        let is_unanswered = leg.session.is_none();
+        // The first INVITE is sent again, perhaps from another address or after a pause (RFC 3264 §8).
+        leg.version += u32::from(is_unanswered);
+        Recorder { is_repeated: is_unanswered, ..Recorder::new(cx, leg) }
     }
 
     /// What the record has of it; `None` once it is closing.
@@ -81,7 +115,7 @@ impl Recorder {
 
     pub fn poll_timeout(&self) -> Option<Instant> {
         let own = match self.state {
-            State::Locating(at) | State::Inviting(_, at) | State::Closing(at) => Some(at),
+            State::New(at) | State::Locating(at) | State::Inviting(_, at) | State::Closing(at) => Some(at),
             State::Up { calm_at, probe_at } if self.request.is_none() => {
                 Some(calm_at.map_or(probe_at, |it| it.min(probe_at)))
             }
@@ -116,6 +150,9 @@ impl Recorder {
 
     /// Does whatever is due. Gives its leg and the reason once, when it has failed.
     pub fn tend(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Option<(RecorderLeg, &'static str)> {
+        if let Some((flow, response)) = self.response.take() {
+            cx.send(flow, response);
+        }
         if let Some(cseq) = self.unacknowledged.take() {
             Requests::of(cx, &self.leg).ack(cseq).into_iter().for_each(|(flow, ack)| cx.send(flow, ack));
         }
@@ -136,7 +173,7 @@ impl Recorder {
 
     fn advance(&mut self, cx: &mut Scope, offer: &Offer<'_>) -> Result<(), &'static str> {
         let now = cx.now();
-        if matches!(self.state, State::New) {
+        if matches!(self.state, State::New(at) if at <= now) {
             self.locate(cx);
         }
         self.attach(cx, offer)?;
@@ -167,6 +204,7 @@ impl Recorder {
                     };
                 let invite =
                     Requests::of(cx, &self.leg).invite(cx.now(), flow, &offer.body(cx, &self.leg, flow));
+                self.is_proceeding = false;
                 self.request = Some((invite.ok_or(why)?, offer.digest(cx, &self.leg, flow)));
             }
             State::Up { calm_at, probe_at } if self.request.is_none() => {
@@ -281,6 +319,9 @@ impl Recorder {
     pub fn receive(&mut self, cx: &mut Scope, response: &Message<'_>, flow: Flow, is_committing: bool) {
         let (Some(status), Ok((cseq, method))) = (response.status(), response.cseq()) else { return };
         let is_accepted = method == Method::Invite && status / 100 == 2;
+        if status < 200 && method == Method::Invite {
+            self.proceeds(cx.now(), flow);
+        }
         let Some((mut client, told)) =
             self.request.take_if(|(it, _)| it.receive(cx.now(), response) && status >= 200)
         else {
@@ -304,7 +345,7 @@ impl Recorder {
         match (&mut self.state, status) {
             (State::Inviting(hops, _), 503) if !hops.is_empty() => {}
             (State::Inviting(..), _) => self.failure = Some("refused"),
-            (State::Up { .. }, 408 | 481) => self.failure = Some("dialog-gone"),
+            (State::Up { .. }, 408 | 481) => self.failure = Some(DIALOG_GONE),
             // RFC 3261 §14.1.
             (State::Up { calm_at, .. }, 491 | 500) if method == Method::Invite => {
                 *calm_at = Some(cx.now() + Duration::from_millis(2_100))
@@ -314,6 +355,20 @@ impl Recorder {
                 self.leg.session.iter_mut().for_each(|it| it.told = told)
             }
             _ => {}
+        }
+    }
+
+    /// A host that responds is alive (RFC 3261 §17.1.1.2), so it is waited for unless another can take the call.
+    fn proceeds(&mut self, now: Instant, flow: Flow) {
+        let is_current = self.request.as_ref().is_some_and(|(client, _)| client.goes_along(flow));
+        if let State::Inviting(hops, until) = &mut self.state
+            && is_current
+            && !self.is_proceeding
+        {
+            self.is_proceeding = true;
+            hops.retain(|hop| hop.address != flow.remote);
+            *until =
+                now + if hops.is_empty() && self.leg.fallbacks.is_empty() { PROCEEDING } else { PATIENCE };
         }
     }
 
@@ -337,6 +392,7 @@ impl Recorder {
         let Some(dialog) = dialog.map(|it| it.state().clone()) else {
             return self.failure = Some("unusable-answer");
         };
+        let told = if self.is_repeated { 0 } else { told };
         self.leg.session =
             Some(Box::new(RecorderSession { dialog, flow, theirs: theirs.unwrap_or_default(), told }));
         if self.leg().is_some() {
@@ -350,23 +406,29 @@ impl Recorder {
         let is_changing = self.request.as_ref().is_some_and(|(it, _)| it.invite().is_some());
         let (method, sdp, is_open) = (view.method(), description(&view), self.leg().is_some());
         let has_session = method == Some(Method::Invite) || (method == Some(Method::Update) && sdp.is_some());
-        let status = match (method, self.leg.session.as_mut().filter(|_| is_open)) {
+        let was_received = self.leg.session.as_ref().map(|session| received_tracks(&session.theirs));
+        let session = if is_open { self.leg.session.as_mut() } else { None };
+        let status = match (method, session) {
             (Some(Method::Ack), session) => {
-                return session
-                    .zip(sdp)
-                    .into_iter()
-                    .for_each(|(it, sdp)| it.theirs = Bytes::copy_from_slice(sdp));
+                if let (Some(session), Some(sdp)) = (session, sdp) {
+                    session.theirs = Bytes::copy_from_slice(sdp);
+                }
+                return;
             }
             (Some(Method::Bye), _) => {
-                (self.leg.session, self.request, self.failure) = (None, None, Some("hung-up"));
+                self.leg.session = None;
+                self.request = None;
+                self.failure = Some(HUNG_UP);
                 200
             }
             (_, None) => 481,
             _ if has_session && is_changing => 491,
             (Some(Method::Invite | Method::Update), Some(session)) => {
-                sdp.into_iter().for_each(|sdp| session.theirs = Bytes::copy_from_slice(sdp));
+                if let Some(sdp) = sdp {
+                    session.theirs = Bytes::copy_from_slice(sdp);
+                }
                 // RFC 7866 §9.2.
-                if view.body().windows(15).any(|it| it == b"requestsnapshot") {
+                if view.body().windows(15).any(|word| word == b"requestsnapshot") {
                     session.told = 0;
                 }
                 200
@@ -374,13 +436,37 @@ impl Recorder {
             (Some(Method::Options | Method::Info), _) => 200,
             _ => 405,
         };
-        let session = self.leg.session.as_ref().filter(|_| has_session && status == 200);
-        let body = session.map(|it| offer.sdp(cx, &self.leg, it.flow, self.leg.version));
+        let mut body = None;
+        if has_session && status == 200 {
+            let session = self.leg.session.as_ref().expect("the request has changed it");
+            let cseq = view.cseq().ok().map(|(number, _)| number);
+            // The directions may differ from those in our last SDP.
+            let is_paused = was_received != Some([true; 2]) || received_tracks(&session.theirs) != [true; 2];
+            let is_renewed = is_paused && self.renewed_for != cseq;
+            if is_renewed {
+                self.leg.version += 1;
+                self.renewed_for = cseq;
+            }
+            body = Some(offer.sdp(cx, &self.leg, session.flow, self.leg.version, sdp));
+            if is_renewed || self.response.is_some() {
+                self.response =
+                    Some(Requests::of(cx, &self.leg).response(&view, flow, status, body.as_deref()));
+                return;
+            }
+        }
         let (flow, response) = Requests::of(cx, &self.leg).response(&view, flow, status, body.as_deref());
         cx.send(flow, response);
     }
 }
 
+/// The failure of a recorder that has sent BYE.
+pub(super) const HUNG_UP: &str = "hung-up";
+/// The failure of one that does not know its dialog any more.
+pub(super) const DIALOG_GONE: &str = "dialog-gone";
+/// The pause before such a recorder is called again.
+const RESTART: Duration = Duration::from_secs(2);
+/// The time that the last recorder has to answer after a provisional response.
+const PROCEEDING: Duration = Duration::from_secs(30);
 /// The time that a recorder has to answer the first INVITE.
 const PATIENCE: Duration = Duration::from_secs(3);
 /// The same over TCP, where UDP is tried next.

@@ -152,7 +152,7 @@ fn content_type() -> String {
 }
 
 const INVITE_LINES: &[u8] = b"Require: siprec\r\nAllow: INVITE, ACK, CANCEL, BYE, OPTIONS, UPDATE\r\n\
-    Accept: application/sdp, application/rs-metadata-request\r\nMIME-Version: 1.0\r\n";
+    Accept: application/sdp, application/rs-metadata, application/rs-metadata+xml, application/rs-metadata-request\r\nMIME-Version: 1.0\r\n";
 
 /// The transaction of one request.
 #[derive(Debug)]

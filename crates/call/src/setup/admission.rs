@@ -167,7 +167,7 @@ fn examine(
         _ => caller(context, message, arrival, settings, &plan).map_err(|reject| reject::policy(&reject))?,
     };
     if voucher.is_some() {
-        free_transferor(&mut plan, &arrival.party);
+        free_transferor(&mut plan, &arrival.party, resources);
     } else {
         trunk::Blocklists::check_caller(resources, &arrival.party, &plan, &caller)
             .map_err(|it| reject::policy(&it))?;
@@ -428,11 +428,17 @@ pub(crate) fn with_identities<R>(message: &Message<'_>, then: impl FnOnce(&Recei
 }
 
 /// The call of a transfer has no leg from the transferor, so it takes that party's slot only for a leg to it.
-fn free_transferor(plan: &mut Plan, transferor: &Party) {
+fn free_transferor(plan: &mut Plan, transferor: &Party, resources: &Resources) {
     let own = std::mem::take(&mut plan.slots);
-    for target in
-        plan.targets.iter_mut().filter(|it| it.party.name() == transferor.name() && it.slots.is_empty())
-    {
+    // A caller that waits in a queue takes no channel.
+    let is_queue = |target: &trunk::Target| {
+        target
+            .flow()
+            .and_then(|name| resources.flows.get(name))
+            .is_some_and(|flow| trunk::Step::has_queue(&flow.steps))
+    };
+    let is_own = |target: &trunk::Target| target.party.name() == transferor.name() && target.slots.is_empty();
+    for target in plan.targets.iter_mut().filter(|target| is_own(target) && !is_queue(target)) {
         target.slots =
             own.iter().map(|slot| trunk::Slot { side: trunk::Side::Egress, ..slot.clone() }).collect();
     }

@@ -50,6 +50,8 @@ impl Transferring<'_> {
             if !is_committing(self.cx) {
                 self.send_ok(side, &view, flow);
             }
+        } else if self.wait_for_answer(invite, flow, &voucher) {
+            // The callee still rings.
         } else if is_early && flow.transport == Transport::Udp {
             // Its retransmission is served.
         } else if let Some(proof) = voucher.proof {
@@ -81,7 +83,7 @@ impl Transferring<'_> {
         self.dialogs.legs().iter().find(is_its).map(Leg::side)
     }
 
-    fn replace(&mut self, invite: &OwnedMessage, flow: Flow, voucher: &Voucher) {
+    pub(super) fn replace(&mut self, invite: &OwnedMessage, flow: Flow, voucher: &Voucher) {
         if let Err(answer) = self.try_replace(invite, flow, voucher) {
             self.cx.refuse(invite, flow, &answer);
         }
@@ -119,6 +121,7 @@ impl Transferring<'_> {
         self.state.legs_added = number;
         self.state.acceptance = Some(Acceptance { side, invite: invite.clone(), flow, ok: None });
         self.swap(side, added, (leg, Described::new(ours, theirs)), link);
+        self.media.note_record_aware(side, &view);
         Ok(())
     }
 
@@ -126,10 +129,7 @@ impl Transferring<'_> {
     pub(super) fn replaced_side(&self, request: &Message<'_>, voucher: &Voucher) -> Result<Side, Answer> {
         let replaces =
             Replaces::of(request).ok_or_else(|| Answer::new(400, "exactly one Replaces is needed"))?;
-        let is_sender = |side| {
-            let party = self.cx.party_of(side);
-            party.is_some_and(|it| it.name() == voucher.party.name() && it.trunk() == voucher.party.trunk())
-        };
+        let is_sender = |side| self.is_sender(side, voucher);
         let is_named = |side: &Side| match self.dialogs.legs().get(*side) {
             Some(_) if voucher.names_call_only => is_sender(*side),
             Some(leg) => replaces.names(leg.dialog().state()),
@@ -153,6 +153,14 @@ impl Transferring<'_> {
             return Err(Answer::new(603, ""));
         }
         if replaces.is_early_only() { Err(Answer::new(486, "")) } else { Ok(side) }
+    }
+
+    /// Whether a request comes from the trunk or gateway of a side.
+    pub(super) fn is_sender(&self, side: Side, voucher: &Voucher) -> bool {
+        let party = self.cx.party_of(side);
+        party.is_some_and(|party| {
+            party.name() == voucher.party.name() && party.trunk() == voucher.party.trunk()
+        })
     }
 
     fn write_ok(&self, side: Side, invite: &Message<'_>, flow: Flow) -> Option<Bytes> {

@@ -31,6 +31,8 @@ pub(super) struct Destination {
     pub user: String,
     pub replaces: Option<Vec<u8>>,
     pub names_call_only: bool,
+    /// The reason in the REFER's latest Diversion (RFC 5806).
+    pub reason: Option<String>,
     /// Further header lines, each with its CRLF.
     pub lines: Vec<u8>,
     /// The target in place of the user, and whether a tenant has chosen it.
@@ -159,6 +161,18 @@ impl Transferring<'_> {
             Dialled::Answered(ok) => {
                 self.dismiss(&ok.view());
                 488
+            }
+            Dialled::Redirected(user) => {
+                match self.dial(dialling.side, None, &Destination { user, ..Destination::default() }) {
+                    Ok(()) => {
+                        if dialling.has_left {
+                            self.state.dialer.as_mut().expect("it was just made").transferor_left();
+                        }
+                        self.commit();
+                        return None;
+                    }
+                    Err(answer) => answer.status,
+                }
             }
             Dialled::Failed(status) => status,
         };
@@ -307,7 +321,8 @@ fn write_invite(
     if own.starts_with('+') && !identity.is_placed() {
         let privacy: &[u8] =
             if identity.is_withheld() && side == Side::Ingress { b";privacy=full" } else { b"" };
-        writer.header(Name::Diversion, &[address(own).as_bytes(), b";reason=deflection", privacy]);
+        let reason = to.reason.as_deref().unwrap_or("deflection");
+        writer.header(Name::Diversion, &[address(own).as_bytes(), b";reason=", reason.as_bytes(), privacy]);
     }
     if let Some(replaces) = &to.replaces {
         writer.named(b"Replaces", &[replaces]);

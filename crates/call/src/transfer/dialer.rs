@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use machine::Instant;
 use record::{Dialling, Flow, Side};
-use sip::{Framing, Message, Method, OwnedMessage};
+use sip::{Framing, Message, Method, Name, OwnedMessage};
 
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::dialogs::invite::{refusal_ack, write_cancel};
+use crate::wire::user::named;
 
 #[derive(Debug)]
 pub(super) struct Dialer {
@@ -41,6 +42,8 @@ enum State {
 #[derive(Clone, Debug)]
 pub(super) enum Dialled {
     Answered(Box<OwnedMessage>),
+    /// The call that was to be joined was cancelled while it rang this user.
+    Redirected(String),
     Failed(u16),
 }
 
@@ -123,7 +126,13 @@ impl Dialer {
             (_, 200..300) => self.state = State::Done(Dialled::Answered(Box::new(response.clone()))),
             (_, _) => {
                 cx.send(self.flow, refusal_ack(&self.invite.view(), &view));
-                self.state = State::Done(Dialled::Failed(status));
+                let contact = view.address(Name::Contact).ok().flatten();
+                self.state = State::Done(match (&self.state, status, contact) {
+                    (State::Calling { .. }, 302, Some(contact)) => {
+                        Dialled::Redirected(trunk::escaped(&named(&contact)).into_owned())
+                    }
+                    _ => Dialled::Failed(status),
+                });
             }
         }
     }

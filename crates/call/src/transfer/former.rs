@@ -158,6 +158,7 @@ impl Former {
         let is_peer = flow.remote.ip() == leg.flow().remote.ip() || self.party.as_ref().is_some_and(is_party);
         let (cseq, method) = request.cseq().ok().filter(|_| is_peer && leg.dialog().owns(request))?;
         leg.follow_connection(flow);
+        let is_open = !leg.dialog().is_ended() && !matches!(self.state, State::Closing(_) | State::Closed(_));
         Some(match method {
             Method::Bye => {
                 leg.dialog_mut().end();
@@ -165,6 +166,9 @@ impl Former {
             }
             // A retransmission: the 202 was lost.
             Method::Refer if self.refer == Some(cseq) => 202,
+            // The dialog exists until its BYE, although its session can't change any more (RFC 3261 §12.2.2, §14.2).
+            Method::Invite | Method::Update if is_open => 491,
+            Method::Options | Method::Info if is_open => 200,
             _ => 481,
         })
     }

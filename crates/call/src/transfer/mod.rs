@@ -17,6 +17,7 @@ mod notifier;
 mod pass;
 mod refer;
 mod replaces;
+mod ringing;
 mod session;
 mod swap;
 
@@ -28,6 +29,7 @@ use machine::museum::planted;
 use notifier::Notifier;
 use record::{Change, Flow, Side, TransferRecord};
 use refer::Query;
+use ringing::WaitingJoin;
 use sip::{Message, Method, OwnedMessage};
 use swap::Stale;
 
@@ -58,6 +60,7 @@ pub(crate) struct Transfers {
     /// The subscriptions of the two present legs.
     notifiers: Vec<Notifier>,
     acceptance: Option<Acceptance>,
+    waiting_join: Option<WaitingJoin>,
     /// The side whose replacement is being committed.
     swapped: Option<Side>,
     /// Requests of replaced legs that wait for that commit.
@@ -72,6 +75,7 @@ impl Transfers {
         let dialer = self.dialer.iter().filter_map(Dialer::poll_timeout);
         let own = dialer.chain(self.query.iter().filter_map(Query::poll_timeout));
         let own = own.chain(self.acceptance.iter().filter_map(Acceptance::poll_timeout));
+        let own = own.chain(self.waiting_join.iter().map(WaitingJoin::poll_timeout));
         let reports = self.notifiers.iter().filter_map(Notifier::poll_timeout);
         let former = self.former.iter().filter_map(Former::poll_timeout);
         own.chain(reports).chain(former).min().filter(|_| !is_committing(cx))

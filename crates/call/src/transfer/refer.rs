@@ -151,6 +151,7 @@ impl Transferring<'_> {
             user: named(&address).into_owned(),
             replaces,
             names_call_only: false,
+            reason: diversion_reason(refer),
             lines,
         })
     }
@@ -213,7 +214,13 @@ impl Transferring<'_> {
     pub(super) fn answer_query(&mut self, query: &OwnedMessage, flow: Flow) -> bool {
         let view = query.view();
         let Some(voucher) = Voucher::read(self.cx.secret(), &view) else { return true };
-        let far = self.replaced_side(&view, &voucher).map(Side::other).and_then(|far| {
+        // A ringing call has no dialog that the peer could replace, so the transfer is performed here.
+        let side = if self.names_ringing_call(&view, &voucher) {
+            Err(Answer::new(488, ""))
+        } else {
+            self.replaced_side(&view, &voucher)
+        };
+        let far = side.map(Side::other).and_then(|far| {
             let is_same_peer = self.peer(far).is_some_and(|peer| view.find(PEER) == Some(peer.as_bytes()));
             self.dialogs.legs().get(far).filter(|_| is_same_peer).ok_or(Answer::new(488, ""))
         });
@@ -272,6 +279,14 @@ impl Transferring<'_> {
             self.dialogs.refuse(self.cx, index, &answer);
         }
     }
+}
+
+/// The reason in a REFER's first Diversion, such as `send_to_vm`, if it is a token.
+fn diversion_reason(refer: &Message<'_>) -> Option<String> {
+    let reason = refer.addresses(Name::Diversion).next()?.ok()?.params.get(b"reason")?;
+    let reason = std::str::from_utf8(reason).ok()?.trim_matches('"');
+    let is_token = reason.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    (is_token && (1..=32).contains(&reason.len())).then(|| reason.to_owned())
 }
 
 /// RFC 4488 §4.

@@ -51,12 +51,11 @@ pub(crate) fn lines_of_media(body: &[u8]) -> usize {
     body.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"m=")).count()
 }
 
-/// A description as the next version of the session that `before` describes, if there is one.
-pub(crate) fn continued(before: &Bytes, body: Bytes) -> Bytes {
-    let Some(origin) = origin(before).filter(|_| !body.is_empty()) else { return body };
+/// An SDP with the `o=` line of another.
+pub(crate) fn with_origin_of(other: &[u8], body: &Bytes) -> Bytes {
+    let Some(origin) = origin(other) else { return body.clone() };
     let lines = body.split(|byte| *byte == b'\n');
     let lines =
         lines.map(|line| if line.starts_with(b"o=") { [b"o=", origin].concat() } else { line.to_vec() });
-    let same = Bytes::from(lines.collect::<Vec<_>>().join(&b'\n'));
-    if same == before { same } else { under_version(&same, o_version(before).saturating_add(1)) }
+    lines.collect::<Vec<_>>().join(&b'\n').into()
 }

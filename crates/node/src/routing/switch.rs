@@ -323,6 +323,11 @@ impl Switch {
         if is_of_a_dialog {
             return self.responder.refuse_plainly(incoming, 481);
         }
+        // Allow lists REFER for this party, so 405 would be wrong (RFC 3261 §8.2.1).
+        if method == Method::Refer && access.is_some_and(|access| access.serves(name)) {
+            let answer = call::reject::Answer::new(403, "transfer: send REFER in the dialog of the call");
+            return self.responder.refuse_with(incoming, &answer);
+        }
         self.responder.refuse_method(incoming, access);
     }
 

@@ -162,7 +162,7 @@ pub(super) fn judge_silent_failures(conversation: &mut Conversation, records: &[
     let events = records.iter().filter_map(|record| record["events"].as_array()).flatten();
     let mut events = events
         .filter_map(Value::as_str)
-        .filter(|event| FAILURE_EVENTS.contains(event))
+        .filter(|event| FAILURE_EVENTS.contains(&event.split(':').next().unwrap_or(event)))
         .skip(conversation.transfers_seen_to_fail);
     for SilentFailure { route, restrictions, clause, found, fault } in
         std::mem::take(&mut conversation.silent_failures)
@@ -189,8 +189,14 @@ fn is_refusal(record: &Value, route: usize, restrictions: &BTreeSet<Restriction>
 }
 
 /// The events by which a record reports that a target was not called.
-const FAILURE_EVENTS: [&str; 4] =
-    ["transfer-failed", "transfer-refused", "flow-without-target", "lookup-target-refused"];
+const FAILURE_EVENTS: [&str; 6] = [
+    "transfer-failed",
+    "transfer-refused",
+    "flow-without-target",
+    "flow-limited",
+    "forward-refused",
+    "lookup-target-refused",
+];
 
 #[cfg(test)]
 mod tests {

@@ -91,7 +91,7 @@ impl Dialer {
             is_before_queue: false,
             routing: cx.routing(&admit.facts),
         };
-        let (is_restricted, headers) = (asked.lookup()?.is_restricted, headers(routed));
+        let (is_restricted, headers) = (asked.lookup()?.is_restricted, headers(routed, asked));
         let is_ours =
             |it: &Target| target_address(it).is_some_and(|at| cx.context().has_socket(it.transport, at));
         let expand = |text: &String| {
@@ -135,14 +135,17 @@ fn passed_headers(cx: &Scope, invite: &Message<'_>) -> serde_json::Map<String, s
     passed.filter(|(name, _)| is_of_application(name)).collect()
 }
 
-/// The fields of an answer that may go into an INVITE.
-fn headers(routed: &Routed) -> Option<Box<[(String, String)]>> {
+/// The fields of an answer that may go into an INVITE, and those of an earlier look-up that it does not replace.
+fn headers(routed: &Routed, asked: &Target) -> Option<Box<[(String, String)]>> {
     let text = |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let all = routed.headers.iter().map(|(name, value)| (name.clone(), text(value)));
     let fit = all.filter(|(name, value)| {
         is_of_application(name) && name.len() + value.len() <= 256 && !value.contains(char::is_control)
     });
-    Some(fit.take(HEADERS_MAX).collect::<Box<[_]>>()).filter(|it| !it.is_empty())
+    let is_replaced = |name: &str| routed.headers.keys().any(|key| key.eq_ignore_ascii_case(name));
+    let earlier = asked.headers.iter().flatten().filter(|(name, _)| !is_replaced(name)).cloned();
+    let headers: Box<[_]> = fit.chain(earlier).take(HEADERS_MAX).collect();
+    (!headers.is_empty()).then_some(headers)
 }
 
 const TARGETS_MAX: usize = 16;

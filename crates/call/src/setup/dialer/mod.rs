@@ -437,7 +437,8 @@ impl Dialer {
         let Hop { transport, address: remote } = hops.drain(..1).next()?;
         let local = cx.context().address_towards(&target.party, transport, remote)?;
         let flow = Flow { transport, local, remote, connection: way_to(target) };
-        let offer = match media.egress_offer(cx, flow) {
+        let first = self.series.map_or(attempt.number, |(_, first)| first);
+        let offer = match media.egress_offer(cx, flow, attempt.number - first) {
             // Another carrier may take the caller's own codecs.
             Ok(_)
                 if (media.is_recoding() || cx.is_emergency())
@@ -453,7 +454,7 @@ impl Dialer {
         };
         let (number, session_expires, challenge) =
             (attempt.number, self.session_expires, self.challenge.as_deref());
-        let (first, branch) = (self.series.map_or(number, |(_, first)| first), cx.attempt_branch(number));
+        let branch = cx.attempt_branch(number);
         let leg = Outgoing {
             number,
             first,

@@ -1,0 +1,111 @@
+//! An attended transfer whose target still rings (RFC 5589 §7.6). The other call's INVITE with Replaces waits for the answer.
+//!
+//! Nothing of this is stored: that call repeats its INVITE until it has a final response.
+
+use std::time::Duration;
+
+use machine::Instant;
+use record::{Flow, Side};
+use sip::{Message, Name, OwnedMessage, response_to};
+
+use super::replaces::Replaces;
+use super::{Transferring, is_committing};
+use crate::wire::voucher::Voucher;
+
+/// The internal INVITE that is to replace the caller's leg once the callee has answered.
+#[derive(Debug)]
+pub(super) struct WaitingJoin {
+    invite: OwnedMessage,
+    flow: Flow,
+    /// It is dropped then, unless it is repeated.
+    expires: Instant,
+    /// From the answer on: until when the transferor's ACK is awaited.
+    ack_by: Option<Instant>,
+}
+
+impl WaitingJoin {
+    pub fn poll_timeout(&self) -> Instant {
+        self.ack_by.map_or(self.expires, |at| at.min(self.expires))
+    }
+}
+
+impl Transferring<'_> {
+    /// Whether a request's Replaces names an early dialog with the caller, and comes from that party.
+    pub(super) fn names_ringing_call(&self, request: &Message<'_>, voucher: &Voucher) -> bool {
+        let Some(replaces) = Replaces::of(request) else { return false };
+        let early = self.dialogs.early();
+        let mut dialogs = (0..early.len()).filter_map(|index| early.get(Side::Ingress, index));
+        self.cx.is_trying()
+            && self.is_sender(Side::Ingress, voucher)
+            && dialogs.any(|dialog| replaces.names(dialog.state()))
+    }
+
+    /// Lets an internal INVITE wait if it joins this call while it rings. Gives whether it does.
+    pub(super) fn wait_for_answer(&mut self, invite: &OwnedMessage, flow: Flow, voucher: &Voucher) -> bool {
+        let (view, expires) = (invite.view(), self.cx.now() + REPEATED_WITHIN);
+        if let Some(join) = &mut self.state.waiting_join {
+            if join.invite.view().call_id() != view.call_id() {
+                return false;
+            }
+            join.expires = expires;
+        } else if flow.is_internal() && self.names_ringing_call(&view, voucher) {
+            self.state.waiting_join =
+                Some(WaitingJoin { invite: invite.clone(), flow, expires, ack_by: None });
+        } else {
+            return false;
+        }
+        self.respond_to_join(invite, flow, 180);
+        true
+    }
+
+    /// Whether a join has waited long enough for the ACK of a transferor, which may have dropped its call already.
+    pub fn is_ack_overdue(&mut self) -> bool {
+        let Some(join) = &mut self.state.waiting_join else { return false };
+        let now = self.cx.now();
+        if !self.cx.is_answered() || !self.dialogs.awaits_ack() || self.dialogs.owes_ack() {
+            join.ack_by = None;
+            return false;
+        }
+        *join.ack_by.get_or_insert(now + self.cx.times().t1 * 2) <= now
+    }
+
+    /// Carries out the waiting join once the call is answered, or fails it with `final_status` once the call is over.
+    pub fn tend_waiting_join(&mut self, final_status: Option<u16>) {
+        let is_answered = self.cx.is_answered() && !self.dialogs.awaits_ack() && !is_committing(self.cx);
+        let (is_over, now) = (self.cx.is_over(), self.cx.now());
+        let Some(join) =
+            self.state.waiting_join.take_if(|join| is_answered || is_over || join.expires <= now)
+        else {
+            return;
+        };
+        if is_answered {
+            let voucher =
+                Voucher::read(self.cx.secret(), &join.invite.view()).expect("it was read on arrival");
+            // After a failover the leg has another tag than the early dialog that was named.
+            self.replace(&join.invite, join.flow, &Voucher { names_call_only: true, ..voucher });
+        } else if is_over {
+            // Many telephones cancel this call after their REFER. The other call then calls the target itself.
+            let status = match final_status {
+                Some(487) => 302,
+                Some(status) => status,
+                None => 603,
+            };
+            self.respond_to_join(&join.invite, join.flow, status);
+        }
+    }
+
+    fn respond_to_join(&mut self, invite: &OwnedMessage, flow: Flow, status: u16) {
+        let (tag, mut out) = (self.cx.ingress_tag(&[b"join"]), Vec::new());
+        let mut writer = response_to(&mut out, &invite.view(), status, b"", Some(&tag), flow.remote);
+        if status == 302 {
+            let called = trunk::escaped(self.cx.number(Side::Egress));
+            writer
+                .header(Name::Contact, &[format!("<sip:{called}@{}>", self.cx.context().domain).as_bytes()]);
+        }
+        writer.end();
+        self.cx.send(flow, out.into());
+    }
+}
+
+/// The other call repeats its INVITE every 2 s.
+const REPEATED_WITHIN: Duration = Duration::from_secs(5);
