@@ -45,7 +45,7 @@ pub(crate) async fn transfer(
 ) -> Result<Json<Transferring>, Problem> {
     let wanted: Transfer =
         serde_json::from_slice(&body).map_err(|error| Problem::bad(format!("the body: {error}")))?;
-    let live = node.cluster().read(cluster::State::live);
+    let live = await_earlier_transfer(&node, &caller, &id).await?;
     let named = find(&live, &caller, &id)?;
     let (call, leg) = match recorded_half(&live, named, wanted.leg) {
         Some(half) => (half, Some(Leg::Callee)),
@@ -105,6 +105,28 @@ pub(crate) async fn transfer(
     drop(control::give(&request, action).await?);
     Ok(Json(Transferring { id, state: "transferring" }))
 }
+
+/// The live calls, once this node knows that a call's last transfer has ended. The client may have seen that at another
+/// node, or on its telephone.
+async fn await_earlier_transfer(node: &NodeHandle, caller: &Caller, id: &str) -> Result<LiveCalls, Problem> {
+    for _ in 0..LAG_TURNS {
+        let live = node.cluster().read(cluster::State::live);
+        let is_dialling = match find(&live, caller, id)? {
+            LiveCall::Full(record) => {
+                record.transfers.as_ref().is_some_and(|transfers| transfers.is_dialling())
+            }
+            LiveCall::Summary(_) => false,
+        };
+        if !is_dialling {
+            return Ok(live);
+        }
+        tokio::time::sleep(control::TURN).await;
+    }
+    Ok(node.cluster().read(cluster::State::live))
+}
+
+/// A follower applies a commit within 300 ms.
+const LAG_TURNS: u32 = 15;
 
 /// The target of an attended transfer, which must not be one of the transferred calls.
 fn joined_call(

@@ -44,7 +44,7 @@ events! {
     MovedToNodeAddress "moved-to-node-address" "A party was given a node's own address while the virtual IP was moving."
     OutsideRegion "outside-region" "The node had no address in a trunk's `region`."
     TargetRefused "target-refused:WHY" "A host was skipped because [its tenant may not name it](../operate/access.md#a-tenants-sip-targets): `foreign-address` or `private-address`."
-    ForwardRefused "forward-refused" "A number was not called, because its trunk was suspended or deleted, or the number blocked, after the call began."
+    ForwardRefused "forward-refused" "A number among the targets was skipped, as when its trunk is suspended or the number is blocked."
     RedirectAfterRinging "redirect-after-ringing" "A redirect was not followed, because the callee had rung."
     RedirectHops "redirect-hops" "A redirect was not followed, because too many came in a row."
     RedirectUntrusted "redirect-untrusted" "A redirect was not followed, because its Contact is not in `redirect.trusted`."

@@ -148,7 +148,8 @@ impl Identity {
 
     /// Plans further legs by these resources. The present legs keep the settings that they have.
     pub fn update_resources(&mut self, resources: Arc<Resources>) {
-        if resources.version <= self.context.resources.version {
+        // A change of a block list keeps the version.
+        if Arc::ptr_eq(&resources, &self.context.resources) {
             return;
         }
         for side in Side::BOTH {

@@ -78,6 +78,8 @@ pub(crate) struct Leg {
     /// The id of its account's binding at which the peer is, and with which it moves.
     pub(super) binding: Option<u32>,
     pub(super) fallback: Fallback,
+    /// Whether the peer has refused our last offer of another session or address.
+    pub(super) has_refused_offer: bool,
     aim: Aim,
 }
 
@@ -94,6 +96,7 @@ impl Leg {
             known_at: flow.local,
             binding: None,
             fallback: Fallback::Untried,
+            has_refused_offer: false,
             aim,
         }
     }
@@ -121,6 +124,10 @@ impl Leg {
 
     pub const fn dialog_mut(&mut self) -> &mut Dialog {
         &mut self.dialog
+    }
+
+    pub const fn has_refused_offer(&self) -> bool {
+        self.has_refused_offer
     }
 
     pub const fn flow(&self) -> Flow {

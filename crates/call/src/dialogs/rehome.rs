@@ -141,6 +141,9 @@ impl Dialogs {
 
     /// Sends a peer the SDP that the call has for it, by re-INVITE, until that is accepted or refused for good.
     pub fn renegotiate(&mut self, cx: &mut Scope, media: &Media, side: Side) {
+        if let Some(leg) = self.legs.get_mut(side) {
+            leg.has_refused_offer = false;
+        }
         self.rehoming.get_or_insert_default();
         self.ask_until(side, Some(cx.now() + cx.times().give_up() * 2));
         self.rehome(cx, media, side);
@@ -227,6 +230,9 @@ impl Dialogs {
 
     /// Gives up on a peer, which keeps sending to the lost home. Our messages still reach it.
     fn not_moved(&mut self, cx: &mut Scope, side: Side) {
+        if let Some(leg) = self.legs.get_mut(side) {
+            leg.has_refused_offer = true;
+        }
         self.ask_until(side, None);
         let Some(rehoming) = self.rehoming.as_mut().filter(|it| it.cause != Cause::Transfer) else {
             return cx.note(CdrEvent::TransferNotRenegotiated);

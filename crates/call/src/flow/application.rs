@@ -313,7 +313,16 @@ impl Runner<'_> {
                 // A queue overflows because its trunk is full, so the overflow counts as a failover.
                 let mut call = self.in_flow(self.app.ivr.has_queue());
                 call.is_failover |= self.app.ivr.is_at_queue();
-                return self.dial(call.connected(self.cx.resources(), &connect.targets), connect.ring);
+                let resources = self.cx.resources();
+                let targets = call.connected(resources, &connect.targets);
+                let is_refused = |spec: &TargetSpec| {
+                    matches!(spec, TargetSpec::Number(_))
+                        && call.connected(resources, std::slice::from_ref(spec)).is_empty()
+                };
+                if !targets.is_empty() && connect.targets.iter().any(is_refused) {
+                    self.cx.note(CdrEvent::ForwardRefused);
+                }
+                return self.dial(targets, connect.ring);
             }
             Act::Fallout => {
                 let flow = self.cx.resources().flows.get(&self.app.ivr.state.flow);

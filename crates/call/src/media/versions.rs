@@ -49,6 +49,15 @@ impl Media {
         under_version(&body, *last)
     }
 
+    /// Returns to the SDP that a side had before an offer which it has refused. Its version rises all the same.
+    pub fn revert(&mut self, side: Side, earlier: &Bytes) {
+        let refused = o_version(&self.ours(side));
+        let last = self.versions.of_mut(side);
+        *last = refused.max(*last).saturating_add(1);
+        let earlier = under_version(earlier, *last);
+        self.sent(side, earlier);
+    }
+
     /// Skips `o=` versions that the previous owner may have sent without committing them.
     pub(super) fn skip_versions(&mut self, side: Side) {
         *self.versions.of_mut(side) += UNKNOWN_VERSIONS;

@@ -5,7 +5,7 @@ use dialog::{Answered, Dialog};
 use env::Sound;
 use record::{AddedLeg, CdrEvent, Dialling, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
-use trunk::{Chosen, Party, TargetSpec};
+use trunk::{Chosen, Party, PartyResource, TargetSpec};
 
 use super::dialer::{Dialer, Dialled};
 use super::replaces::Replaces;
@@ -113,6 +113,9 @@ impl Transferring<'_> {
         if let Some(other) = replaced {
             self.check_pause(side, other)?;
         } else {
+            if PartyResource::find(&context.resources, &party).is_none() {
+                return Err(Answer::new(403, format!("transfer: {} has been deleted", party.name())));
+            }
             let payer = party.trunk().and_then(|name| context.resources.trunks.get(name));
             let caller = payer.map(|it| context.resources.default_caller_id(it)).unwrap_or_default();
             let routing = trunk::Routing::new(self.cx.seed(), &*context.bindings, self.cx.wall());

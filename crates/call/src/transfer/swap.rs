@@ -1,5 +1,6 @@
 //! The replacement of a leg, and the re-INVITEs that fit the two sessions to each other afterwards.
 
+use bytes::Bytes;
 use dialog::Role;
 use record::{AddedLeg, CallId, Change, Flow, Link, Replacement, Side};
 use sip::Method;
@@ -21,13 +22,14 @@ pub(super) struct Stale {
     first: Step,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 enum Step {
     #[default]
     Unchecked,
     /// A predecessor may have sent an offer, so one is sent in any case.
     Unknown,
-    Offered,
+    /// An offer is sent, in place of this SDP.
+    Offered(Bytes),
 }
 
 impl Stale {
@@ -150,17 +152,25 @@ impl Transferring<'_> {
         let before = self.state.stale.sides.len();
         while let Some(&side) = self.state.stale.sides.first().filter(|_| self.cx.is_answered()) {
             let busy = self.dialogs.asked_until(side).is_some();
-            let Some(dialog) = self.dialogs.legs().get(side).map(|leg| leg.dialog()) else { break };
-            if busy || dialog.may_send(Method::Invite, true).is_err() {
+            let Some(leg) = self.dialogs.legs().get(side) else { break };
+            if busy || leg.dialog().may_send(Method::Invite, true).is_err() {
                 break;
             }
-            let step = std::mem::take(&mut self.state.stale.first);
-            let wanted =
-                session::offer_for(self.media, side, step == Step::Unknown).filter(|_| step != Step::Offered);
-            if let Some(offer) = wanted.and_then(|it| self.media.offer_natively(self.cx, side, &it).ok()) {
+            let offer = match std::mem::take(&mut self.state.stale.first) {
+                Step::Offered(earlier) => {
+                    // The session stays as it was (RFC 3261 §14.1), and the relay transcodes.
+                    if leg.has_refused_offer() {
+                        self.media.revert(side, &earlier);
+                    }
+                    None
+                }
+                step => session::offer_for(self.media, side, step == Step::Unknown)
+                    .and_then(|wanted| self.media.offer_natively(self.cx, side, &wanted).ok()),
+            };
+            if let Some(offer) = offer {
+                self.state.stale.first = Step::Offered(self.media.ours(side));
                 self.media.sent(side, offer);
                 self.dialogs.renegotiate(self.cx, self.media, side);
-                self.state.stale.first = Step::Offered;
             } else {
                 self.state.stale.sides.remove(0);
             }

@@ -25,6 +25,8 @@ pub(super) struct Keypad {
     began: Instant,
     /// The timestamp and the duration of the last event, and whether it has ended.
     event: Option<(u32, u32, bool)>,
+    /// The source and the arrival of that event's last packet.
+    last_packet: Option<(u32, Instant)>,
     /// The duration of the earlier segments of a long event (RFC 4733 §2.5.1.3).
     earlier_ms: u32,
     tones: Option<ToneDetector>,
@@ -35,7 +37,15 @@ pub(super) struct Keypad {
 
 impl Keypad {
     pub const fn new(now: Instant) -> Keypad {
-        Keypad { began: now, event: None, earlier_ms: 0, tones: None, tone: None, reported: None }
+        Keypad {
+            began: now,
+            event: None,
+            last_packet: None,
+            earlier_ms: 0,
+            tones: None,
+            tone: None,
+            reported: None,
+        }
     }
     /// Takes an event packet.
     pub fn event(
@@ -49,6 +59,11 @@ impl Keypad {
         let (key, is_over, duration) =
             (key(code)?, flags & 0x80 != 0, u32::from(u16::from_be_bytes([high, low])));
         let ms = |ticks: u32| ticks * 1_000 / clock_rate.max(1);
+        // Another source, or the same one much later, may use the timestamp of the last event again.
+        if self.last_packet.is_some_and(|(ssrc, at)| ssrc != header.ssrc || now.since(at) > REPEATED_WITHIN) {
+            self.event = None;
+        }
+        self.last_packet = Some((header.ssrc, now));
         let is_new = match self.event {
             Some((timestamp, _, true)) if timestamp == header.timestamp => return None,
             Some((timestamp, ..)) if timestamp == header.timestamp => false,
@@ -101,3 +116,5 @@ impl Keypad {
 const SAME: Duration = Duration::from_millis(600);
 /// The first packet of an event reports up to one packet time.
 const EVENT_STEP: Duration = Duration::from_millis(20);
+/// No packet of an event follows the one before by more than this.
+const REPEATED_WITHIN: Duration = Duration::from_secs(1);

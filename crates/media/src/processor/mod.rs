@@ -109,13 +109,21 @@ impl Processor {
     }
 
     /// Applies the formats of a new offer or answer.
-    pub fn update(&mut self, now: Instant, audio: Audio) {
+    pub fn update(&mut self, now: Instant, mut audio: Audio) {
         // They have the payload types of the old formats.
         self.release_held(now);
+        // A running digit is finished in the formats that it began with, even if the relay needs none any more.
+        if SIDES.into_iter().any(|side| self.sends_keys_to(side)) {
+            audio.ingress = audio.ingress.or_else(|| self.audio.ingress.clone());
+            audio.egress = audio.egress.or_else(|| self.audio.egress.clone());
+        }
         for side in SIDES {
             let (other, ssrc) =
                 (audio.of(side.other()).filter(|_| audio.is_transcoded).map(|it| it.codec), self.next_ssrc());
             let peer = of(&mut self.peers, side);
+            if self.audio.of(side).is_none() {
+                peer.keypad = Keypad::new(now);
+            }
             peer.inbound.set_other(other);
             match (audio.of(side), &mut peer.outbound) {
                 (Some(format), Some(outbound)) => {

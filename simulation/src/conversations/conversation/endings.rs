@@ -182,9 +182,17 @@ impl Conversation {
     }
 
     /// The legs that have no part in the conversation any more.
-    pub(super) fn expected_ends(&self) -> Vec<Expectation> {
+    pub(super) fn expected_ends(&self, cx: &Context<'_>) -> Vec<Expectation> {
+        // The INVITE of a deleted trunk gets no response (I-36), so the cluster has no leg to release.
+        let is_ignored = |leg: &super::Leg| {
+            leg.role != super::Role::Customer
+                && leg.phone.is_calling()
+                && cx.operator.may_have_applied(&[Feature::Delete], self.began)
+        };
         let mut unmet = Vec::new();
-        for (index, leg) in self.legs.iter().enumerate().filter(|(_, leg)| leg.phone.is_live()) {
+        for (index, leg) in
+            self.legs.iter().enumerate().filter(|(_, leg)| leg.phone.is_live() && !is_ignored(leg))
+        {
             if !self.has_part(index) || self.phase != Phase::Running {
                 unmet.push(Expectation {
                     clause: ENDS,

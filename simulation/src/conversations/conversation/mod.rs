@@ -187,7 +187,7 @@ impl Conversation {
             Phase::Ending(_) if self.legs.iter().any(|leg| leg.phone.is_live()) => {}
             Phase::Ending(_) => self.phase = Phase::Over(cx.now),
         }
-        unmet.extend(self.expected_ends());
+        unmet.extend(self.expected_ends(cx));
         if cx.conditions.unhealthy(cx.now).any(|service| self.uses(service)) {
             self.note(Feature::Outage);
         }

@@ -18,6 +18,8 @@ pub(super) enum Restriction {
     Suspension,
     /// The destination is on a block list.
     Block,
+    /// So is the number that a failover forwards to, and the caller gets the failure of the target before it.
+    BlockedFailover,
     /// The trunk and its numbers are deleted.
     Deletion,
     /// The tenant has reached its spending cap.
@@ -65,12 +67,13 @@ impl Restriction {
                 (&[409], "may not call this target"),
                 (&[409, 480], "delivery: no target"),
             ],
+            Restriction::BlockedFailover => &[(&[500], "")],
             Restriction::Deletion => &[
                 (&[404, 409], "is none of ours"),
                 (&[404], "there is no trunk"),
                 (&[403], "only a leg of your own trunks"),
                 (&[409], "nothing identifies the caller"),
-                (&[409], "has been deleted"),
+                (&[403, 409], "has been deleted"),
             ],
             Restriction::Cap => &[(&[402], "tenant.cap_per_day:"), (&[480], "can't be forwarded")],
             Restriction::Channel => &[(&[486, 503], "limits.concurrent:")],

@@ -308,6 +308,12 @@ fn transfer_restrictions(
         action == Feature::Attended || action != Feature::Replaces && !route.features.has(Feature::External);
     let is_joined = conversation.is_joined();
     let mut restrictions = cx.restrictions(transfer.began);
+    if restrictions.contains(&Restriction::Block)
+        && route.features.has(Feature::Failover)
+        && route.features.has(Feature::Forward)
+    {
+        restrictions.insert(Restriction::BlockedFailover);
+    }
     let awaits_response =
         action == Feature::Replaces || action == Feature::Attended && !transfer.is_requested;
     if awaits_response && restrictions.contains(&Restriction::Deletion) {

@@ -149,6 +149,11 @@ impl Phone {
         self.ended.is_none()
     }
 
+    /// Whether its own INVITE has no final response yet.
+    pub const fn is_calling(&self) -> bool {
+        self.is_live() && self.response.is_none() && self.answered.is_none()
+    }
+
     /// Whether it is answered and has not ended.
     pub const fn is_up(&self) -> bool {
         self.is_confirmed && self.is_live()

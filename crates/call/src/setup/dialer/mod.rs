@@ -651,9 +651,14 @@ fn has_better_carrier(identity: &Identity, media: &Media, target: &Target, later
     let can_transcode =
         |target: &Target| is_decodable && AudioCodec::ALL.iter().any(|codec| allows(target, codec.name()));
     let is_better = |target: &Target| is_native(target) || (!media.is_recoding() && can_transcode(target));
+    // A tenant's own carrier knows the location of its emergency callers, which matters more than a codec.
+    let tenant_of = |target: &Target| identity.gateway(target.party.name()).map(|gateway| &gateway.tenant);
+    let may_replace = |other: &Target| {
+        other.party.trunk().is_none() && (!identity.is_emergency() || tenant_of(other) == tenant_of(target))
+    };
     target.party.trunk().is_none()
         && !is_native(target)
-        && later.iter().any(|it| it.party.trunk().is_none() && is_better(it))
+        && later.iter().any(|other| may_replace(other) && is_better(other))
 }
 
 /// The connection to use for a target. A phone that registered over TLS has no certificate and need not listen, so it

@@ -128,6 +128,7 @@ pub fn name_of(command: &CallCommand) -> &'static str {
             Change::Moved(..) => "Moved",
             Change::Latched(..) => "Latched",
             Change::Warned(_) => "Warned",
+            Change::Event(_) => "Event",
             Change::Transfers(_) => "Transfers",
             Change::Replace(_) => "Replace",
             Change::Proof(_) => "Proof",
