@@ -31,7 +31,7 @@ impl State {
             self.time = stamped.time;
         }
         self.balances.spending_mut().set_time(self.time);
-        self.balances.set_version(self.version());
+        self.balances.set_matching(self.version().matching());
         self.invites.forget(self.time);
         self.proofs.forget(self.time);
         if self.bindings.forget(self.time) {
@@ -147,7 +147,7 @@ impl State {
                     Arc::make_mut(&mut cdr).drop_incoming_price_without_gateway();
                 }
             }
-            self.balances.settle(&mut cdr, &self.resources);
+            self.balances.settle(&mut cdr, &self.resources, self.version());
         }
         self.deleted_parties.remove(cdr.id);
         if !self.version().has_numbered_fields() {
@@ -196,7 +196,12 @@ impl State {
                 Bookkeeper::of(self).pay(tenant, currency, payment)
             }
             BalanceOrder::Renew(calls) => {
-                let terms = super::balances::Terms { resources, calls: &self.calls, pins: &self.pins };
+                let terms = super::balances::Terms {
+                    resources,
+                    calls: &self.calls,
+                    pins: &self.pins,
+                    version: self.version(),
+                };
                 calls.iter().for_each(|call| self.balances.renew(*call, now, terms));
                 Ok(())
             }

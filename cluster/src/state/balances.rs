@@ -75,15 +75,16 @@ pub(super) struct Terms<'a> {
     pub(super) resources: &'a Resources,
     pub(super) calls: &'a Calls,
     pub(super) pins: &'a Pins,
+    pub(super) version: Version,
 }
 
 impl<'a> Terms<'a> {
     /// The payer of a reservation with the tariff as it was at the answer, and the call as that tariff sees it.
-    fn of<'r>(self, id: CallId, reserve: &'r Reserve, keeps_payers: bool) -> Option<(Payer<'a>, Rated<'r>)>
+    fn of<'r>(self, id: CallId, reserve: &'r Reserve) -> Option<(Payer<'a>, Rated<'r>)>
     where
         'a: 'r,
     {
-        let payer = if keeps_payers {
+        let payer = if self.version.keeps_payers() {
             &reserve.tenant
         } else {
             self.resources.trunks.get(&reserve.trunk)?.tenant.as_ref()?
@@ -126,11 +127,9 @@ pub(super) struct Balances {
     /// A snapshot has it in sections of its own.
     #[serde(skip)]
     spending: Spending,
-    /// It follows from the cluster's version, as does the next.
+    /// It follows from the cluster's version.
     #[serde(skip)]
     matching: Matching,
-    #[serde(skip)]
-    keeps_payers: bool,
 }
 
 impl Balances {
@@ -142,9 +141,8 @@ impl Balances {
         &mut self.spending
     }
 
-    pub(super) fn set_version(&mut self, version: Version) {
-        self.matching = version.matching();
-        self.keeps_payers = version.keeps_payers();
+    pub(super) const fn set_matching(&mut self, matching: Matching) {
+        self.matching = matching;
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -327,7 +325,7 @@ impl Balances {
         terms: Terms<'a>,
     ) -> Option<(Covered, &'a Tariff)> {
         let lasted_s = now.since(reserve.answered?).as_secs() + 1;
-        let (Payer { tenant, tariff }, rated) = terms.of(call, reserve, self.keeps_payers)?;
+        let (Payer { tenant, tariff }, rated) = terms.of(call, reserve)?;
         let rate = match tariff.rate(Rated { matching: self.matching, ..rated }) {
             Charged::By(rate) => rate,
             Charged::Blocked(_) => return Some((reserve.covered, tariff)),
@@ -369,7 +367,7 @@ impl Balances {
 
     /// Charges the cost in a call's CDR. Beyond the call's reservation only available money is charged, and the CDR
     /// records that: nobody pays for the time by which a node's failure prolongs a call.
-    pub(super) fn settle(&mut self, cdr: &mut Arc<Cdr>, resources: &Resources) {
+    pub(super) fn settle(&mut self, cdr: &mut Arc<Cdr>, resources: &Resources, version: Version) {
         if planted("money-kept-aside") && cdr.sip_status == 487 {
             return;
         }
@@ -383,7 +381,7 @@ impl Balances {
         let Some(cost) = price.amount.filter(|cost| cost.0 > 0) else { return };
         let trunk = cdr.trunk.as_ref().and_then(|name| resources.trunks.get(name));
         let payer = match &reserve {
-            Some(reserve) if self.keeps_payers => Some(&reserve.tenant),
+            Some(reserve) if version.keeps_payers() => Some(&reserve.tenant),
             _ => trunk.map_or(&cdr.tenant, |trunk| &trunk.tenant).as_ref(),
         };
         let Some(tenant) = payer.and_then(|name| limited(name, resources)) else { return };
@@ -393,7 +391,7 @@ impl Balances {
         // A cap or a credit limit that came after the call began does not lower its price.
         let (free, limit) = match reserve {
             Some(_) => self.room(tenant),
-            None if self.keeps_payers && !cdr.facts.is_exempt() => (cost, LimitedBy::Credit),
+            None if version.keeps_payers() && !cdr.facts.is_exempt() => (cost, LimitedBy::Credit),
             None => (tenant.credit.map_or(cost, |it| self.free(&tenant.name, it)), LimitedBy::Credit),
         };
         // A limit that was lowered meanwhile takes nothing back that was set aside.

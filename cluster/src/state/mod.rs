@@ -371,7 +371,12 @@ impl State {
     /// Calls that are paid for less than `ahead_ms` more: whether money can be set aside for longer, and the milliseconds that
     /// are left.
     pub fn paid_until(&self, now: ClusterTime, ahead_ms: u64) -> Vec<(CallId, bool, u64)> {
-        let terms = balances::Terms { resources: &self.resources, calls: &self.calls, pins: &self.pins };
+        let terms = balances::Terms {
+            resources: &self.resources,
+            calls: &self.calls,
+            pins: &self.pins,
+            version: self.version(),
+        };
         self.balances.ending(now, ahead_ms, terms)
     }
 

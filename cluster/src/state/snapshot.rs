@@ -293,7 +293,7 @@ impl State {
         })?;
         state.resources = Arc::new(draft.into_unchecked());
         state.balances.spending_mut().set_time(state.time);
-        state.balances.set_version(state.version());
+        state.balances.set_matching(state.version().matching());
         state.history = digest.wrapping_sub(state.kept_apart());
         Ok((label, state))
     }

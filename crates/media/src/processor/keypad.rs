@@ -19,10 +19,10 @@ pub(super) struct Key {
     pub is_over: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Keypad {
-    /// Since when it gets the peer's packets.
-    began: Instant,
+    /// When it began to follow a stream whose earlier packets have gone another way.
+    joined: Option<Instant>,
     /// The timestamp and the duration of the last event, and whether it has ended.
     event: Option<(u32, u32, bool)>,
     /// The source and the arrival of that event's last packet.
@@ -36,16 +36,9 @@ pub(super) struct Keypad {
 }
 
 impl Keypad {
-    pub const fn new(now: Instant) -> Keypad {
-        Keypad {
-            began: now,
-            event: None,
-            last_packet: None,
-            earlier_ms: 0,
-            tones: None,
-            tone: None,
-            reported: None,
-        }
+    /// From now on it gets the packets of a stream that is running.
+    pub const fn join(&mut self, now: Instant) {
+        self.joined = Some(now);
     }
     /// Takes an event packet.
     pub fn event(
@@ -71,8 +64,13 @@ impl Keypad {
                 self.earlier_ms = self.earlier_ms.saturating_add(ms(lasted));
                 false
             }
-            // It began before this keypad did, so the other side has had its start.
-            None if Duration::from_millis(ms(duration).into()) > now.since(self.began) + EVENT_STEP => false,
+            // It began before the keypad joined, so the other side has had its start.
+            None if self.joined.is_some_and(|at| {
+                Duration::from_millis(ms(duration).into()) > now.since(at) + EVENT_STEP
+            }) =>
+            {
+                false
+            }
             _ => true,
         };
         self.earlier_ms *= u32::from(!is_new);

@@ -87,7 +87,7 @@ impl Processor {
         let peer = || Peer {
             reorder: Reorder::default(),
             inbound: Inbound::default(),
-            keypad: Keypad::new(now),
+            keypad: Keypad::default(),
             outbound: None,
             reports: Reports::new(now),
         };
@@ -108,6 +108,15 @@ impl Processor {
         processor
     }
 
+    /// A processor for a stream whose packets have passed without one so far.
+    pub fn joining(now: Instant, audio: Audio) -> Processor {
+        let mut processor = Processor::new(now, audio);
+        for peer in &mut processor.peers {
+            peer.keypad.join(now);
+        }
+        processor
+    }
+
     /// Applies the formats of a new offer or answer.
     pub fn update(&mut self, now: Instant, mut audio: Audio) {
         // They have the payload types of the old formats.
@@ -122,7 +131,7 @@ impl Processor {
                 (audio.of(side.other()).filter(|_| audio.is_transcoded).map(|it| it.codec), self.next_ssrc());
             let peer = of(&mut self.peers, side);
             if self.audio.of(side).is_none() {
-                peer.keypad = Keypad::new(now);
+                peer.keypad.join(now);
             }
             peer.inbound.set_other(other);
             match (audio.of(side), &mut peer.outbound) {

@@ -178,3 +178,26 @@ fn audio_that_cannot_be_decoded_fails_a_recording_but_noise_and_digits_do_not() 
         assert_eq!(matches!(it.poll_event(), Some((_, Event::Undecodable(7)))), fails, "{payload}");
     }
 }
+
+/// The packets that are sent on at each step, when those of the caller arrive in this order.
+fn sent_at_each_step(order: &[u16]) -> Vec<usize> {
+    let mut processor = processor(format(AudioCodec::G722, 9, 20));
+    let mut counts = Vec::new();
+    for (step, number) in (1..).zip(order) {
+        let now = Instant::ZERO + TICK * step;
+        let timestamp = u32::from(*number) * 160;
+        let bytes =
+            [&[0x80, 8], &number.to_be_bytes()[..], &timestamp.to_be_bytes(), &[0, 0, 0, 7], &[0x2A; 160]].concat();
+        processor.receive(now, CALLER, Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len()), &bytes);
+        counts.push(std::iter::from_fn(|| processor.poll_packet()).count());
+    }
+    counts
+}
+
+#[test]
+fn only_a_packet_after_a_gap_waits_and_for_60_ms_at_most() {
+    assert_eq!(sent_at_each_step(&[1, 2, 3, 4]), [1, 1, 1, 1]);
+    assert_eq!(sent_at_each_step(&[1, 3, 2, 4]), [1, 0, 2, 1]);
+    // The lost packet is concealed, and dropped when it comes.
+    assert_eq!(sent_at_each_step(&[1, 3, 4, 5, 6, 2, 7]), [1, 0, 0, 0, 5, 0, 1]);
+}

@@ -60,7 +60,7 @@ impl RelaySession {
     fn processor(&mut self, now: Instant) -> Option<&mut Processor> {
         if !self.is_processed() {
             let audio = self.audio.as_deref().cloned().unwrap_or(NO_AUDIO);
-            self.router.put(PROCESSOR, Endpoint::Processor(Box::new(Processor::new(now, audio))));
+            self.router.put(PROCESSOR, Endpoint::Processor(Box::new(Processor::joining(now, audio))));
             [INGRESS, EGRESS].into_iter().for_each(|peer| self.router.link(peer, PROCESSOR));
         }
         self.router.processor_mut(PROCESSOR)
