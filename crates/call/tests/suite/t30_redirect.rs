@@ -123,7 +123,7 @@ fn ps13_a_contact_that_waits_for_its_turn_is_not_called_twice() {
             false => response(&second, "503 Service Unavailable", "b1", "", ""),
         };
         w.receive(PBX, &answer);
-        w.commit();
+        w.commit_all();
         w.expect(PBX, "ACK");
         let third = w.expect("198.51.100.8:5060", "INVITE sip:2@198.51.100.8");
         w.receive("198.51.100.8:5060", &response(&third, "503 Service Unavailable", "b2", "", ""));
@@ -158,8 +158,7 @@ fn ps4_the_addresses_of_a_trusted_name_are_looked_at_too() {
 fn ps12_an_untrusted_contact_is_not_called() {
     let mut w = world();
     let first = invited(&mut w);
-    w.receive(CALLEE, &moved(&first, "<sip:1@203.0.113.66>, <sip:2@pbx.example.org>"));
-    w.commit();
+    w.receive(CALLEE, &moved(&first, "<sip:1@203.0.113.66>, <sip:2@pbx.example.org>")); w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect(SECOND, "INVITE sip:+31301111111@198.51.100.2");
     w.expect_silence();
@@ -176,10 +175,7 @@ fn ps5_a_call_that_is_forwarded_is_another_call() {
             redirect.reauthorize_as = Some(trunk::Name::new("pbx").unwrap());
         });
         let first = invited(&mut w);
-        w.receive(CALLEE, &moved(&first, "<sip:+31302222222@203.0.113.66>"));
-        w.commit();
-        w.expect(CALLEE, "ACK");
-        if untrusted == Untrusted::Reject {
+        w.receive(CALLEE, &moved(&first, "<sip:+31302222222@203.0.113.66>")); w.commit_all(); w.expect(CALLEE, "ACK"); if untrusted == Untrusted::Reject {
             w.expect(SECOND, "INVITE sip:+31301111111@198.51.100.2");
             continue;
         }

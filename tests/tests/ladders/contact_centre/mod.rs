@@ -7,6 +7,7 @@ mod lookups;
 mod orders;
 mod recorders;
 mod storage;
+mod waiting;
 
 use std::time::Duration;
 

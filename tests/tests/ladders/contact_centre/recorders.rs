@@ -74,3 +74,36 @@ fn a_recorder_keeps_its_dialog_in_a_takeover_and_gets_nothing_of_a_pause() {
     caller.hangs_up_on(agent);
     session.receives("BYE").responds(200);
 }
+
+#[test]
+fn a_recorder_gets_the_ids_of_the_call_and_an_aware_caller_is_told_of_it() {
+    let ladder = cluster("recording.siprec = ['sip:192.0.2.40']");
+    let recorder = ladder.udp("192.0.2.40");
+    let [carrier, desk] = peers(&ladder);
+    let caller =
+        carrier.invite(NUMBER).with("Supported: record-aware").with("Session-ID: ab30317f1a784dc48ff824d0d3715d86").send();
+    let agent = desk.answers(caller);
+    caller.receives("INVITE").with("a=record:on").responds(200).receives("ACK");
+    let session = recorder.is_called().with("<sipSessionID>ab30317f1a784dc48ff824d0d3715d86<");
+    session.with(&format!(">{}</callId>", agent.first().header("Call-ID")));
+    accept(session);
+
+    let api = ladder.api();
+    api.order(&api.only_call(), "recording", &json!({ "action": "pause" }));
+    caller.receives("INVITE").with("a=record:paused").responds(200).receives("ACK");
+    agent.receives_nothing(1);
+}
+
+#[test]
+fn the_only_recorder_may_answer_slowly_and_is_called_again_after_its_bye() {
+    let ladder = cluster("recording = { siprec = ['sip:192.0.2.40'], required = true }");
+    let recorder = ladder.udp("192.0.2.40");
+    let [caller, agent] = connect(&ladder);
+    let first = recorder.is_called().responds(100).receives_nothing(10);
+    accept(first);
+    first.sends("BYE").receives(200);
+    let second = recorder.within(4).is_called();
+    accept(second);
+    assert_two_way_audio(caller, agent);
+    second.received_audio().has(CALLER_HERTZ, 900).has(AGENT_HERTZ, 900);
+}

@@ -2,11 +2,13 @@
 
 mod attended;
 mod blind;
+mod joined;
 mod parties;
 mod passed_on;
 mod paused;
 mod refused;
 mod request_order;
+mod ringing;
 mod takeover;
 
 use std::time::Duration;
