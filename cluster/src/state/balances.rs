@@ -79,7 +79,7 @@ pub(super) struct Terms<'a> {
 }
 
 impl<'a> Terms<'a> {
-    /// The payer of a reservation with the tariff as it was at the answer, and the call as that tariff sees it.
+    /// The payer of a reservation with the tariff that its call has, and the call as that tariff sees it.
     fn of<'r>(self, id: CallId, reserve: &'r Reserve) -> Option<(Payer<'a>, Rated<'r>)>
     where
         'a: 'r,
@@ -382,6 +382,7 @@ impl Balances {
         let trunk = cdr.trunk.as_ref().and_then(|name| resources.trunks.get(name));
         let payer = match &reserve {
             Some(reserve) if version.keeps_payers() => Some(&reserve.tenant),
+            None if version.keeps_payers() => cdr.tenant.as_ref(),
             _ => trunk.map_or(&cdr.tenant, |trunk| &trunk.tenant).as_ref(),
         };
         let Some(tenant) = payer.and_then(|name| limited(name, resources)) else { return };

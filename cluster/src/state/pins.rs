@@ -1,5 +1,5 @@
-//! The rates of answered calls whose tariff has changed since. A call is priced by the rate in force at its answer, so a
-//! change sets the old rates aside for each call that it would affect. Other calls have no entry.
+//! The rates of live calls whose tariff has changed. A leg is priced by the tariff as it was at its admission, or before
+//! version 16 at its answer. So a change sets the old rates aside for each call that it would affect. Others have no entry.
 
 use imbl::OrdMap;
 use record::CallId;
@@ -38,12 +38,8 @@ impl Pins {
         if is_same || (before.tariffs.is_empty() && after.tariffs.is_empty()) {
             return;
         }
-        for call in calls {
+        for call in calls.filter(|call| version.keeps_payers() || call.answered_at().is_some()) {
             for (id, scope, (number, canonical)) in rated_by(call, version) {
-                // A ringing call gets the rate of its answer, unless its trunk or gateway is gone by then.
-                if call.answered_at().is_none() && (exists(&scope, after) || !version.keeps_payers()) {
-                    continue;
-                }
                 let (old, new) = (before.tariff_of(&scope), after.tariff_of(&scope));
                 if old.map(std::ptr::from_ref) == new.map(std::ptr::from_ref)
                     || self.get(id, &scope, number).is_some()
@@ -90,13 +86,6 @@ impl Pins {
 
     pub(super) fn into_rows(self) -> impl Iterator<Item = (CallId, Vec<Pin>)> + Send {
         self.0.into_iter()
-    }
-}
-
-fn exists(scope: &Scope, resources: &Resources) -> bool {
-    match scope {
-        Scope::Trunk(name) => resources.trunks.contains_key(name),
-        Scope::Gateway(name) => resources.gateways.contains_key(name),
     }
 }
 

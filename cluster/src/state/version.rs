@@ -116,7 +116,7 @@ gates! {
         records_connections,
         /// Whether registrations and probes use only floating homes, if a node holds one.
         prefers_floating_homes,
-        /// Whether a leg keeps the payer of its admission, and only a call from a gateway has an incoming rate.
+        /// Whether a leg keeps the payer and the tariff of its admission, and only a call from a gateway has an incoming rate.
         keeps_payers,
         /// Whether the live calls of a deleted trunk or gateway keep it.
         keeps_deleted_parties,

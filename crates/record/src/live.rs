@@ -147,7 +147,7 @@ pub struct CallRecord {
     /// Its events so far, but for those of its services. Since version 16, as is the next.
     #[serde(index = 19, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<String>,
-    /// The last order of the API that has led to an attempt.
+    /// An order of the API that has led to an attempt, until its decision is among the services.
     #[serde(index = 20, skip_serializing_if = "Option::is_none")]
     pub order: Option<u64>,
 }
@@ -243,6 +243,7 @@ impl CallRecord {
             Change::Mark(mark) => mark.note(&mut self.marks),
             Change::Ivr(ivr) => self.take_ivr(ivr, at),
             Change::Services(services) => {
+                self.order.take_if(|order| services.orders.iter().any(|done| done.id == *order));
                 let began = self.services.as_ref().map_or(at, |it| it.began);
                 self.services = Some(Box::new(ServiceRecord { began, ..ServiceRecord::clone(services) }));
             }

@@ -212,7 +212,7 @@ impl Call {
         } else if !runner.app.is_connecting() {
             self.run(|it| it.receive(IvrEvent::Begun));
         } else if runner.cx.is_answered() {
-            runner.play_ringing_tone();
+            runner.play_while_ringing();
             self.open_dialer();
             let dialer = self.dialer.as_mut().expect("it was just made");
             self.application.as_ref().expect("it is dialling").configure(dialer);

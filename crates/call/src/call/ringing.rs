@@ -12,7 +12,6 @@ use crate::base::io::{Event, Findings, HostFailure};
 use crate::base::scope::{CallTimer, Scope, Stage, Waiting};
 use crate::call::Call;
 use crate::dialogs::message::Verdict;
-
 use crate::media::Media;
 use crate::setup::admission::record_answer_tag;
 use crate::setup::dialer::{Dialer, Dialled};
@@ -315,7 +314,8 @@ impl Call {
     fn connect(&mut self, ok: &Message<'_>, flow: Flow) -> Result<(), &'static str> {
         const NO_DIALOG: &str = "the callee's answer opens no dialog";
         let caller = self.flow_mut(Side::Ingress).copied().ok_or(NO_DIALOG)?;
-        let Call { cx, media, dialogs, invitation, dialer: Some(dialer), .. } = self else { return Ok(()) };
+        let Call { cx, media, dialogs, invitation, dialer, .. } = self;
+        let dialer = dialer.as_mut().expect("its attempt is answered");
         let early = dialer.take_early(cx, media, dialogs.early_mut(), ok).ok_or(NO_DIALOG)?;
         if early.answered != Answered::Success {
             return Ok(());

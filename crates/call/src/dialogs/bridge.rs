@@ -14,12 +14,11 @@ use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::dialogs::exchange::{Asked, Client, Exchange, Fired, Incoming, Kind, Reply, Response, Sent, Step};
 use crate::dialogs::invite::start_cancel;
-
 use crate::dialogs::message::{Request, reason_lines, sdp_body};
 use crate::dialogs::{Dialogs, Queued};
 use crate::dialogs::{connected, pending_invite};
-use crate::media::Media;
 use crate::media::security::Said;
+use crate::media::{Media, digits};
 use crate::wire::challenge::AccountAt;
 use crate::wire::description::{described, description, only_moves};
 use crate::wire::reject;
@@ -82,7 +81,13 @@ impl Dialogs {
             }
             Ok(_) if method == Method::Refer && cx.may_transfer(side) => return Some(Served::Refer(index)),
             // The settings of a target that rings do not concern the caller's dialog with the application.
-            Ok(_) if self.legs.has_application() && !cx.is_served(side, &view) => self.answer(cx, index, 405),
+            Ok(_)
+                if self.legs.has_application()
+                    && !cx.is_served(side, &view)
+                    && !is_own_digit(cx, side, &view) =>
+            {
+                self.answer(cx, index, 405)
+            }
             Ok(_) if !self.legs.has_application() && !cx.serves(&view) => self.answer(cx, index, 405),
             Ok(Received::Invite { .. } | Received::Update { .. }) if self.is_refresh(media, side, &view) => {
                 self.refresh_locally(cx, media, index);
@@ -530,4 +535,9 @@ impl Dialogs {
         }
         hangup.or_else(|| fired.unacknowledged.then(|| Hangup::ours("no ACK")))
     }
+}
+
+/// Whether a request is a digit by INFO from a party whose `media.dtmf` asks for that.
+fn is_own_digit(identity: &Identity, side: Side, request: &Message<'_>) -> bool {
+    digits::mode(identity, side) == Some(trunk::settings::Dtmf::Info) && digits::digit_in(request).is_some()
 }

@@ -277,7 +277,6 @@ impl Dialogs {
         let application = || ingress.of_application(&cx.egress_call_id(attempt), &far.ours, &far.theirs);
         let (egress, delayed_offer) = (state(Side::Egress).unwrap_or_else(application), self.is_delayed());
         let confirm = Confirm { attempt, status, ingress, egress, delayed_offer, answered_at: cx.wall() };
-
         cx.await_commit();
         cx.propose(Change::Confirm(Box::new(confirm)), Waiting::Confirm);
     }

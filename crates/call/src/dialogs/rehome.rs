@@ -114,6 +114,10 @@ impl Dialogs {
     /// Sends a peer the re-INVITE with the new address, as soon as that is allowed.
     pub(super) fn rehome(&mut self, cx: &mut Scope, media: &Media, side: Side) {
         let Some((until, leg)) = self.asked_until(side).zip(self.legs.get(side)) else { return };
+        if cx.is_confirming() {
+            // The answer of a flow's target is being committed.
+            return self.rehome_later(cx, side, ADDRESS_WAIT);
+        }
         if !cx.is_answered() || (leg.flow.is_internal() && cx.timers().get(CallTimer::Rehome(side)).is_some())
         {
             return;

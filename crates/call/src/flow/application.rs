@@ -313,13 +313,8 @@ impl Runner<'_> {
                 // A queue overflows because its trunk is full, so the overflow counts as a failover.
                 let mut call = self.in_flow(self.app.ivr.has_queue());
                 call.is_failover |= self.app.ivr.is_at_queue();
-                let resources = self.cx.resources();
-                let targets = call.connected(resources, &connect.targets);
-                let is_refused = |spec: &TargetSpec| {
-                    matches!(spec, TargetSpec::Number(_))
-                        && call.connected(resources, std::slice::from_ref(spec)).is_empty()
-                };
-                if !targets.is_empty() && connect.targets.iter().any(is_refused) {
+                let targets = call.connected(self.cx.resources(), &connect.targets);
+                if !targets.is_empty() && self.has_refused_number(&call, &connect.targets) {
                     self.cx.note(CdrEvent::ForwardRefused);
                 }
                 return self.dial(targets, connect.ring);
@@ -358,7 +353,6 @@ impl Runner<'_> {
         invitation.prepare_ok(invitation.own_ok(cx, 200, dialog.state(), &ours));
         dialogs.connect(cx, Leg::new(Side::Ingress, dialog, invitation.flow()), None, false);
         media.agree_on(Described::new(ours, offer), own);
-
         Ok(())
     }
 
@@ -457,6 +451,12 @@ impl Runner<'_> {
         }
     }
 
+    /// Whether one of a step's targets is a number that the flow's trunk can't call now.
+    pub(super) fn has_refused_number(&self, call: &InFlow<'_>, specs: &[TargetSpec]) -> bool {
+        let mut numbers = specs.iter().filter(|spec| matches!(spec, TargetSpec::Number(_)));
+        numbers.any(|spec| call.connected(self.cx.resources(), std::slice::from_ref(spec)).is_empty())
+    }
+
     /// Calls the first of these that can be reached.
     pub(super) fn dial(&mut self, targets: Vec<Target>, ring: Option<Duration>) -> Option<Next> {
         if targets.is_empty() {
@@ -485,14 +485,19 @@ impl Runner<'_> {
     }
 
     pub(super) fn begin_dialling(&mut self, attempt: Attempt, ring: Option<Duration>) -> Next {
-        self.play_ringing_tone();
+        self.play_while_ringing();
         Next::Dial(Box::new(attempt), ring)
     }
 
-    /// An answered caller hears the ringing tone while a target rings, unless it has a queue's music.
-    pub fn play_ringing_tone(&mut self) {
-        if self.cx.is_answered() && self.app.wait.as_ref().is_none_or(|wait| wait.is_silent) {
-            self.play(Sound::Ringing);
+    /// Plays a queue's music to an answered caller while a target rings, or else the ringing tone.
+    pub fn play_while_ringing(&mut self) {
+        if !self.cx.is_answered() {
+            return;
+        }
+        match &self.app.wait {
+            None => self.play(Sound::Ringing),
+            Some(wait) if wait.is_silent => self.play_music(),
+            Some(_) => {}
         }
     }
 

@@ -94,7 +94,7 @@ impl Runner<'_> {
         let (tenant, now) = (self.tenant(), self.cx.now());
         let Some(wait) = &mut self.app.wait else { return };
         wait.is_silent = false;
-        let music = wait.queue.as_ref().and_then(|it| it.music.clone());
+        let music = self.app.ivr.queue().and_then(|queue| queue.music.clone());
         let sound =
             music.map_or(Sound::Ringing, |name| Sound::Music { name, tenant, from: wait.waited(now) });
         self.play(sound);
@@ -110,7 +110,11 @@ impl Runner<'_> {
     pub fn turn(&mut self) -> Option<Next> {
         let now = self.cx.now();
         let connect = self.waiting().filter(|it| now >= it.retry_at)?.queue.as_ref()?.connect.clone();
-        let targets = self.in_flow(false).connected(self.cx.resources(), &connect.targets);
+        let call = self.in_flow(false);
+        let targets = call.connected(self.cx.resources(), &connect.targets);
+        if self.has_refused_number(&call, &connect.targets) {
+            self.cx.note(CdrEvent::ForwardRefused);
+        }
         if targets.is_empty() {
             self.waiting()?.retry_at = now + LIMITED;
             return None;

@@ -187,7 +187,12 @@ impl Media {
             return Some(Agreed { callee, to_callee, caller, to_caller, body, delayed });
         }
         let said = if invited.is_empty() { Said::Offer } else { Said::Answer(&caller) };
+        let version = self.versions.ingress;
         let to_caller = self.describe(identity, Side::Ingress, &callee, said).ok()?;
+        if self.agreed.is_some() {
+            // A caller that is answered already is not sent this SDP.
+            self.versions.ingress = version;
+        }
         Some(Agreed { callee, to_callee, caller, body: to_caller.clone(), to_caller, delayed })
     }
 

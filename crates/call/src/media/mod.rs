@@ -142,7 +142,6 @@ impl Media {
         let ingress = identity.context().media_place(admit.ingress, c_address(&offer));
         let under_tls = Sides { ingress: admit.ingress.is_confidential(), egress: false };
         let (asks_offer, is_emergency) = (offer.is_empty(), admit.emergency);
-
         Media {
             ports: admit.ports.clone(),
             places: Sides { ingress, egress: ingress },

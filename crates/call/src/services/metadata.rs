@@ -94,7 +94,7 @@ fn id(identity: &Identity, name: &str) -> String {
     BASE64.encode((digest & !(0xF << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62).to_be_bytes())
 }
 
-/// An element of our own , in a namespace that the schema of RFC 7865 lets a recorder ignore.
+/// An element of our own, in a namespace that the schema of RFC 7865 lets a recorder ignore.
 fn extension(name: &str, text: &str) -> String {
     format!("<{name} xmlns=\"urn:banyan:recording:1\">{}</{name}>", escaped(text))
 }

@@ -30,7 +30,6 @@ use crate::dialogs::Dialogs;
 use crate::media::samples::Samples;
 use crate::media::{Media, playback};
 use crate::wire::bot::StreamFacts;
-
 use offer::Offer;
 use recorder::{DIALOG_GONE, HUNG_UP, Recorder};
 
@@ -45,8 +44,8 @@ pub(crate) struct Services {
     stream: u8,
     /// With those that have failed, until their dialogs have ended.
     recorders: Vec<Recorder>,
-    /// How often a recorder that had ended its dialog was called again.
-    recalls: u8,
+    /// One entry for each time that a recorder was called again after it had ended its dialog.
+    recalled: Vec<RecorderUri>,
     /// Digits that wait for the commit of their order.
     digits: Vec<(Side, String)>,
     is_changed: bool,
@@ -104,7 +103,7 @@ impl Services {
             clock,
             stream,
             recorders,
-            recalls: 0,
+            recalled: Vec::new(),
             digits: Vec::new(),
             is_changed: false,
             lost: None,
@@ -466,11 +465,10 @@ impl Serving<'_> {
         for (leg, why) in failed {
             self.state.note_with(CdrEvent::SiprecFailed, why);
             let terms = (leg.is_required, leg.wants_srtp);
-            if leg.fallbacks.is_empty()
-                && [HUNG_UP, DIALOG_GONE].contains(&why)
-                && self.state.recalls < RECALLS_MAX
-            {
-                self.state.recalls += 1;
+            let is_restarting =
+                [HUNG_UP, DIALOG_GONE].contains(&why) || self.state.recalled.contains(&leg.uri);
+            if leg.fallbacks.is_empty() && is_restarting && self.state.recalled.len() < RECALLS_MAX {
+                self.state.recalled.push(leg.uri.clone());
                 self.add_recorder(&leg.party, std::slice::from_ref(&leg.uri), terms);
                 self.state.recorders.last_mut().expect("it was just added").wait_for_restart(self.cx.now());
             } else {
@@ -498,6 +496,6 @@ fn millis(time: Duration) -> u64 {
 const PLAYBACKS: u32 = 0x8000_0000;
 const EVENTS_MAX: usize = 64;
 /// A recorder may end a dialog on purpose, so it is not called again for ever.
-const RECALLS_MAX: u8 = 3;
+const RECALLS_MAX: usize = 3;
 /// User-to-User has at most 128 octets of data, which are written in hex (RFC 7433 §4).
 const ID_MAX: usize = 384;

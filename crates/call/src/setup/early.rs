@@ -37,7 +37,10 @@ impl Ringing<'_> {
         let (view, prack) = (message.view(), self.prack());
         let is_wanted =
             self.dialer.is_calling(self.cx) && !self.invitation.as_ref().is_some_and(|it| it.is_cancelled());
-        let Some(number) = self.dialer.open_attempt().filter(|_| is_wanted) else { return false };
+        if !is_wanted {
+            return false;
+        }
+        let Some(number) = self.dialer.open_attempt() else { return false };
         let Some(early) = self.dialer.take_early(self.cx, self.media, self.dialogs.early_mut(), &view) else {
             // Without a tag it opens no dialog, so the caller could not acknowledge it (RFC 3262 §3).
             let invitation = self.invitation.as_mut().filter(|_| prack != Prack::Required);

@@ -9,6 +9,7 @@ use machine::Instant;
 use record::{Dialling, Flow, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage};
 
+use super::ringing::REPEAT_NOW;
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::dialogs::invite::{refusal_ack, write_cancel};
@@ -120,7 +121,12 @@ impl Dialer {
         let (Some(status), Ok((_, Method::Invite))) = (view.status(), view.cseq()) else { return };
         match (&mut self.state, status) {
             (State::Calling { again, silent, .. }, ..200) => {
-                (*again, *silent) = (cx.now() + AGAIN_RINGING, cx.now() + SILENCE_MAX)
+                *again = if status == REPEAT_NOW && self.invite.view().find(b"Replaces").is_some() {
+                    cx.now()
+                } else {
+                    cx.now() + AGAIN_RINGING
+                };
+                *silent = cx.now() + SILENCE_MAX;
             }
             (State::Done(_), _) | (_, ..200) => {}
             (_, 200..300) => self.state = State::Done(Dialled::Answered(Box::new(response.clone()))),

@@ -21,6 +21,8 @@ pub(super) struct WaitingJoin {
     expires: Instant,
     /// From the answer on: until when the transferor's ACK is awaited.
     ack_by: Option<Instant>,
+    /// Whether its sender has been asked to repeat it now.
+    is_prompted: bool,
 }
 
 impl WaitingJoin {
@@ -43,14 +45,21 @@ impl Transferring<'_> {
     /// Lets an internal INVITE wait if it joins this call while it rings. Gives whether it does.
     pub(super) fn wait_for_answer(&mut self, invite: &OwnedMessage, flow: Flow, voucher: &Voucher) -> bool {
         let (view, expires) = (invite.view(), self.cx.now() + REPEATED_WITHIN);
+        let is_ready = self.is_ready_to_join();
         if let Some(join) = &mut self.state.waiting_join {
             if join.invite.view().call_id() != view.call_id() {
                 return false;
             }
+            if is_ready {
+                self.state.waiting_join = None;
+                // After a failover the leg has another tag than the early dialog that was named.
+                self.replace(invite, flow, &Voucher { names_call_only: true, ..voucher.clone() });
+                return true;
+            }
             join.expires = expires;
         } else if flow.is_internal() && self.names_ringing_call(&view, voucher) {
             self.state.waiting_join =
-                Some(WaitingJoin { invite: invite.clone(), flow, expires, ack_by: None });
+                Some(WaitingJoin { invite: invite.clone(), flow, expires, ack_by: None, is_prompted: false });
         } else {
             return false;
         }
@@ -69,28 +78,30 @@ impl Transferring<'_> {
         *join.ack_by.get_or_insert(now + self.cx.times().t1 * 2) <= now
     }
 
-    /// Carries out the waiting join once the call is answered, or fails it with `final_status` once the call is over.
+    fn is_ready_to_join(&self) -> bool {
+        self.cx.is_answered() && !self.dialogs.awaits_ack() && !is_committing(self.cx)
+    }
+
+    /// Asks for the waiting INVITE again once the call is answered, or fails it with `final_status` once the call is over.
+    ///
+    /// Its CANCEL does not reach this call. So only a copy that arrives after the answer shows that it still holds.
     pub fn tend_waiting_join(&mut self, final_status: Option<u16>) {
-        let is_answered = self.cx.is_answered() && !self.dialogs.awaits_ack() && !is_committing(self.cx);
-        let (is_over, now) = (self.cx.is_over(), self.cx.now());
-        let Some(join) =
-            self.state.waiting_join.take_if(|join| is_answered || is_over || join.expires <= now)
-        else {
-            return;
-        };
-        if is_answered {
-            let voucher =
-                Voucher::read(self.cx.secret(), &join.invite.view()).expect("it was read on arrival");
-            // After a failover the leg has another tag than the early dialog that was named.
-            self.replace(&join.invite, join.flow, &Voucher { names_call_only: true, ..voucher });
-        } else if is_over {
+        let Some(mut join) = self.state.waiting_join.take() else { return };
+        if self.cx.is_over() {
             // Many telephones cancel this call after their REFER. The other call then calls the target itself.
             let status = match final_status {
                 Some(487) => 302,
                 Some(status) => status,
                 None => 603,
             };
-            self.respond_to_join(&join.invite, join.flow, status);
+            return self.respond_to_join(&join.invite, join.flow, status);
+        }
+        if self.is_ready_to_join() && !join.is_prompted {
+            join.is_prompted = true;
+            self.respond_to_join(&join.invite, join.flow, REPEAT_NOW);
+        }
+        if self.cx.now() < join.expires {
+            self.state.waiting_join = Some(join);
         }
     }
 
@@ -109,3 +120,5 @@ impl Transferring<'_> {
 
 /// The other call repeats its INVITE every 2 s.
 const REPEATED_WITHIN: Duration = Duration::from_secs(5);
+/// The provisional response that asks it to do so at once. It is an unassigned code.
+pub(super) const REPEAT_NOW: u16 = 189;

@@ -150,7 +150,9 @@ impl Transferring<'_> {
     /// Offers a stale side what the other one has, where that differs. Gives whether a side is done.
     pub(super) fn renegotiate(&mut self) -> bool {
         let before = self.state.stale.sides.len();
-        while let Some(&side) = self.state.stale.sides.first().filter(|_| self.cx.is_answered()) {
+        while self.cx.is_answered()
+            && let Some(&side) = self.state.stale.sides.first()
+        {
             let busy = self.dialogs.asked_until(side).is_some();
             let Some(leg) = self.dialogs.legs().get(side) else { break };
             if busy || leg.dialog().may_send(Method::Invite, true).is_err() {

@@ -158,7 +158,8 @@ fn ps4_the_addresses_of_a_trusted_name_are_looked_at_too() {
 fn ps12_an_untrusted_contact_is_not_called() {
     let mut w = world();
     let first = invited(&mut w);
-    w.receive(CALLEE, &moved(&first, "<sip:1@203.0.113.66>, <sip:2@pbx.example.org>")); w.commit_all();
+    w.receive(CALLEE, &moved(&first, "<sip:1@203.0.113.66>, <sip:2@pbx.example.org>"));
+    w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect(SECOND, "INVITE sip:+31301111111@198.51.100.2");
     w.expect_silence();
@@ -175,7 +176,10 @@ fn ps5_a_call_that_is_forwarded_is_another_call() {
             redirect.reauthorize_as = Some(trunk::Name::new("pbx").unwrap());
         });
         let first = invited(&mut w);
-        w.receive(CALLEE, &moved(&first, "<sip:+31302222222@203.0.113.66>")); w.commit_all(); w.expect(CALLEE, "ACK"); if untrusted == Untrusted::Reject {
+        w.receive(CALLEE, &moved(&first, "<sip:+31302222222@203.0.113.66>"));
+        w.commit_all();
+        w.expect(CALLEE, "ACK");
+        if untrusted == Untrusted::Reject {
             w.expect(SECOND, "INVITE sip:+31301111111@198.51.100.2");
             continue;
         }

@@ -40,6 +40,7 @@ impl Keypad {
     pub const fn join(&mut self, now: Instant) {
         self.joined = Some(now);
     }
+
     /// Takes an event packet.
     pub fn event(
         &mut self,

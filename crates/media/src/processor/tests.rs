@@ -187,7 +187,8 @@ fn sent_at_each_step(order: &[u16]) -> Vec<usize> {
         let now = Instant::ZERO + TICK * step;
         let timestamp = u32::from(*number) * 160;
         let bytes =
-            [&[0x80, 8], &number.to_be_bytes()[..], &timestamp.to_be_bytes(), &[0, 0, 0, 7], &[0x2A; 160]].concat();
+            [&[0x80, 8], &number.to_be_bytes()[..], &timestamp.to_be_bytes(), &[0, 0, 0, 7], &[0x2A; 160]]
+                .concat();
         processor.receive(now, CALLER, Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len()), &bytes);
         counts.push(std::iter::from_fn(|| processor.poll_packet()).count());
     }

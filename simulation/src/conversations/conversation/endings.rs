@@ -185,7 +185,7 @@ impl Conversation {
     pub(super) fn expected_ends(&self, cx: &Context<'_>) -> Vec<Expectation> {
         // The INVITE of a deleted trunk gets no response (I-36), so the cluster has no leg to release.
         let is_ignored = |leg: &super::Leg| {
-            leg.role != super::Role::Customer
+            leg.phone.device == Device::Pbx
                 && leg.phone.is_calling()
                 && cx.operator.may_have_applied(&[Feature::Delete], self.began)
         };

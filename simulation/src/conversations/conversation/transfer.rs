@@ -309,6 +309,7 @@ fn transfer_restrictions(
     let is_joined = conversation.is_joined();
     let mut restrictions = cx.restrictions(transfer.began);
     if restrictions.contains(&Restriction::Block)
+        && route.offered.is_some()
         && route.features.has(Feature::Failover)
         && route.features.has(Feature::Forward)
     {

@@ -80,8 +80,11 @@ fn a_recorder_gets_the_ids_of_the_call_and_an_aware_caller_is_told_of_it() {
     let ladder = cluster("recording.siprec = ['sip:192.0.2.40']");
     let recorder = ladder.udp("192.0.2.40");
     let [carrier, desk] = peers(&ladder);
-    let caller =
-        carrier.invite(NUMBER).with("Supported: record-aware").with("Session-ID: ab30317f1a784dc48ff824d0d3715d86").send();
+    let caller = carrier
+        .invite(NUMBER)
+        .with("Supported: record-aware")
+        .with("Session-ID: ab30317f1a784dc48ff824d0d3715d86")
+        .send();
     let agent = desk.answers(caller);
     caller.receives("INVITE").with("a=record:on").responds(200).receives("ACK");
     let session = recorder.is_called().with("<sipSessionID>ab30317f1a784dc48ff824d0d3715d86<");

@@ -89,8 +89,6 @@ fn replaces_of_a_foreign_unknown_early_or_ended_dialog_is_refused() {
     let ringing = peers.pbx.calls(TARGET);
     let target = peers.carrier.is_called().responds(180);
     replacing(peers.pbx, ringing.receives(180).replaces(), 481);
-    refer_replacing(agent, ringing).send().receives(202);
-    is_notified(agent, 481);
     target.responds(486);
 
     customer.talks_with(agent).hangs_up_on(agent);

@@ -12,7 +12,10 @@ fn a_digit_by_info_reaches_the_target_as_an_event() {
     let colleague = peers.pbx.is_called().with("telephone-event").responds(200);
     settle(&ladder, [customer, agent, colleague], 4);
 
-    let info = customer.request("INFO").body("Signal=7\r\nDuration=160\r\n").with("Content-Type: application/dtmf-relay");
+    let info = customer
+        .request("INFO")
+        .body("Signal=7\r\nDuration=160\r\n")
+        .with("Content-Type: application/dtmf-relay");
     info.send().receives(200).sends_tone(440.0, 500);
     let packets = colleague.receives_nothing(1).packets();
     assert!(packets.iter().any(|packet| packet.format == 101 && packet.payload[0] == 7));
@@ -38,7 +41,7 @@ fn a_forwarded_call_has_its_incoming_rate_even_if_the_tariff_changes() {
     let carrier = Peers::of(&ladder).carrier;
     let customer = carrier.calls(OWN);
     let target = carrier.answers(customer);
-    ladder.set("tariff retail", "rates = [{ prefix = '+', per_minute = '9' }]");
+    ladder.set("tariff retail", "rates = [{ prefix = '+49', per_minute = '9' }]");
     customer.hangs_up_on(target);
     assert_charged(&ladder, &[(OWN, "0.01"), (TARGET, "0.6")], "-0.61");
 }
@@ -54,6 +57,18 @@ fn a_call_whose_trunk_is_deleted_while_it_rings_is_charged() {
     }
     agent.receives(180);
     target.answers(agent);
+    agent.hangs_up_on(target);
+    assert_charged(&ladder, &[(TARGET, "0.6")], "-0.6");
+}
+
+#[test]
+fn a_leg_keeps_the_rate_of_its_admission_while_it_rings() {
+    let ladder = Ladder::new(1, RESOURCES);
+    let peers = Peers::of(&ladder);
+    let agent = peers.pbx.calls(TARGET);
+    let target = peers.carrier.is_called().responds(180);
+    ladder.set("tariff retail", "rates = [{ prefix = '+49', per_minute = '9' }]");
+    target.answers(agent.receives(180));
     agent.hangs_up_on(target);
     assert_charged(&ladder, &[(TARGET, "0.6")], "-0.6");
 }

@@ -3,8 +3,7 @@
 use super::*;
 
 /// The legs of the customer, the agent, the agent's consultation and the ringing target, after the REFER.
-fn refer_to_ringing(ladder: &Ladder) -> [Leg<'_>; 4] {
-    let peers = Peers::of(ladder);
+fn refer_to_ringing(peers: Peers<'_>) -> [Leg<'_>; 4] {
     let (customer, agent) = peers.incoming();
     let consultation = peers.pbx.calls(TARGET);
     let target = peers.carrier.is_called().responds(180);
@@ -18,7 +17,7 @@ fn refer_to_ringing(ladder: &Ladder) -> [Leg<'_>; 4] {
 fn the_customer_is_connected_when_the_target_answers() {
     for is_taken_over in [false, true] {
         let ladder = Ladder::new(1, RESOURCES);
-        let [customer, agent, consultation, target] = refer_to_ringing(&ladder);
+        let [customer, agent, consultation, target] = refer_to_ringing(Peers::of(&ladder));
         if is_taken_over {
             ladder.take_over();
         }
@@ -36,7 +35,7 @@ fn the_customer_is_connected_when_the_target_answers() {
 #[test]
 fn the_transferor_is_told_of_the_targets_refusal() {
     let ladder = Ladder::new(1, RESOURCES);
-    let [customer, agent, consultation, target] = refer_to_ringing(&ladder);
+    let [customer, agent, consultation, target] = refer_to_ringing(Peers::of(&ladder));
     target.responds(486);
     consultation.receives(486);
     is_notified(agent, 486);
@@ -46,10 +45,21 @@ fn the_transferor_is_told_of_the_targets_refusal() {
 #[test]
 fn the_target_is_called_again_if_the_transferor_cancels_its_call() {
     let ladder = Ladder::new(1, RESOURCES);
-    let [customer, agent, consultation, target] = refer_to_ringing(&ladder);
+    let peers = Peers::of(&ladder);
+    let [customer, agent, consultation, target] = refer_to_ringing(peers);
     consultation.sends("CANCEL");
     target.receives("CANCEL").responds(200);
-    let again = Peers::of(&ladder).carrier.is_called().with(&format!("INVITE sip:{TARGET}")).responds(200);
+    let again = peers.carrier.is_called().with(&format!("INVITE sip:{TARGET}")).responds(200);
     settle(&ladder, [customer, agent, again], 4);
     customer.talks_with(again);
+}
+
+#[test]
+fn the_transferor_keeps_its_call_to_the_target_if_the_customer_hangs_up() {
+    let ladder = Ladder::new(1, RESOURCES);
+    let [customer, agent, consultation, target] = refer_to_ringing(Peers::of(&ladder));
+    customer.sends("BYE").receives(200);
+    settle(&ladder, [agent], 1);
+    target.answers(consultation).receives_nothing(6);
+    consultation.talks_with(target).hangs_up_on(target);
 }

@@ -176,7 +176,12 @@ impl Dialer {
         is_response: bool,
     ) -> Option<u16> {
         let targets = &self.admit.plan.targets;
-        let delivery = &identity.settings_of(&targets.get(usize::from(current))?.party)?.delivery;
+        targets.get(usize::from(current) + 1)?;
+        // A deleted trunk or gateway has no rules of failover.
+        let Some(settings) = identity.settings_of(&targets.get(usize::from(current))?.party) else {
+            return Some(current + 1);
+        };
+        let delivery = &settings.delivery;
         let outcome = match status {
             408 => trunk::Outcome::NoAnswer,
             488 | 503 | 504 if !is_response => trunk::Outcome::Unreachable,
@@ -184,7 +189,6 @@ impl Dialer {
             300..400 => trunk::Outcome::Unreachable,
             status => trunk::Outcome::Status(status),
         };
-        targets.get(usize::from(current) + 1)?;
         if targets.get(usize::from(current))?.lookup().is_some()
             || delivery.after(outcome, self.has_progressed) == trunk::Next::NextTarget
         {

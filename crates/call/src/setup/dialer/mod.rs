@@ -281,7 +281,7 @@ impl Dialer {
         }
     }
 
-    /// The current target may not be called. That ends the call, unless a hunt has other people to call.
+    /// The current target may not be called. That ends the call, unless it is one of a hunt.
     fn refuse(&self, answer: Answer) -> Dialled {
         if self.hunt.is_some() { Dialled::Failed(answer.status) } else { Dialled::Refuse(answer) }
     }
@@ -291,6 +291,10 @@ impl Dialer {
         let number = cx.attempts();
         self.open(cx, number, target, false);
         let chosen = self.target().expect("a granted target is in the plan");
+        if number > 0 && cx.settings(Side::Egress).is_none() {
+            // Its trunk or gateway has been deleted since the plan was made.
+            return Some(Dialled::Failed(503));
+        }
         // The first attempt has just been screened. A later one may have been planned minutes ago.
         if number > 0
             && !self.admit.emergency
@@ -298,7 +302,8 @@ impl Dialer {
                 screening::check_forward(cx.resources(), chosen, cx.routing(&self.admit.facts))
         {
             cx.note(CdrEvent::ForwardRefused);
-            return Some(self.refuse(reject::policy(&reject)));
+            let is_last = usize::from(target) + 1 == self.admit.plan.targets.len();
+            return Some(if is_last { self.refuse(reject::policy(&reject)) } else { Dialled::Failed(503) });
         }
         self.call_target(cx, media, None)
     }
