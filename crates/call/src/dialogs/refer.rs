@@ -32,14 +32,16 @@ fn refer_lines(
     let resources = identity.resources();
     let carrier =
         identity.settings(to).filter(|_| matches!(identity.party_of(to), Some(Party::Gateway { .. })));
-    let trunk =
-        identity.party_of(to.other()).and_then(Party::trunk).and_then(|name| resources.trunks.get(name));
-    let Some(trunk) = trunk else {
+    let Some(name) = identity.party_of(to.other()).and_then(Party::trunk) else {
         return match carrier {
             Some(_) => Err(Answer::new(403, "destinations: no trunk pays for this transfer")),
             None => Ok(identity.bridged_lines(refer, to)),
         };
     };
+    let trunk = resources
+        .trunks
+        .get(name)
+        .ok_or_else(|| Answer::new(403, format!("transfer: {name} has been deleted")))?;
     let address = refer_to(refer)?;
     let called = resources.gate().transferred(trunk, &named(&address)).map_err(|why| reject::policy(&why))?;
     let (Some(carrier), Ok(contact)) = (carrier, Uri::parse(target.as_bytes())) else {

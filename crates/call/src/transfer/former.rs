@@ -24,6 +24,8 @@ pub(super) struct Former {
     notifiers: Vec<Notifier>,
     /// The CSeq of the REFER that it was replaced for.
     refer: Option<u32>,
+    /// The CSeq of the last offer that got 491, as its retransmissions do.
+    refused: Option<u32>,
     state: State,
 }
 
@@ -50,7 +52,7 @@ impl Former {
         }
         let state = if notifiers.is_empty() { State::Due } else { State::Reporting };
         let refer = notifiers.last().map(|notifier| notifier.record().id);
-        Former { leg, party, notifiers, refer, state }
+        Former { leg, party, notifiers, refer, refused: None, state }
     }
 
     pub fn restore(cx: &Scope, legs: &mut Legs, record: &FormerLeg) -> Former {
@@ -167,7 +169,11 @@ impl Former {
             // A retransmission: the 202 was lost.
             Method::Refer if self.refer == Some(cseq) => 202,
             // The dialog exists until its BYE, although its session can't change any more (RFC 3261 §12.2.2, §14.2).
-            Method::Invite | Method::Update if is_open => 491,
+            Method::Update if is_open && request.body().is_empty() => 200,
+            Method::Invite | Method::Update if is_open || self.refused == Some(cseq) => {
+                self.refused = Some(cseq);
+                491
+            }
             Method::Options | Method::Info if is_open => 200,
             _ => 481,
         })
