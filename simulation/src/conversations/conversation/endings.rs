@@ -45,6 +45,17 @@ impl Conversation {
     pub(super) fn handle_end(&mut self, cx: &mut Context<'_>, index: usize) {
         let leg = &self.legs[index];
         let (_, ending) = leg.phone.ended.clone().expect("it has ended");
+        // The INVITE of a deleted trunk gets no response (I-36), and may time out after its conversation has ended.
+        let is_unanswered =
+            leg.phone.device == Device::Pbx && leg.phone.is_caller && leg.phone.answered.is_none();
+        if is_unanswered
+            && self.phase != Phase::Running
+            && matches!(ending, Ending::TimedOut(_))
+            && cx.operator.may_have_applied(&[Feature::Delete], leg.phone.began)
+        {
+            self.verdict.exceptions.insert(Exception::RefusedByRule);
+            return;
+        }
         let description = format!("{} ends with {ending:?}", leg.role);
         let failure = match &ending {
             Ending::Refused(status, warning) => Failure::refused(*status, warning, description),
