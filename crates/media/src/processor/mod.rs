@@ -202,12 +202,12 @@ impl Processor {
             peer.reports.received_rtp(now, &header, format.codec.clock_rate());
         }
         match peer.reorder.receive(now, &header, payload) {
-            Arrival::Passes => self.process(now, side, &header, payload),
+            Arrival::Passes => self.pass_on(now, side, &header, payload),
             Arrival::Waits => {}
             Arrival::Restarts => {
                 self.release_held_of(now, side);
                 of(&mut self.peers, side).reorder.passed(&header);
-                self.process(now, side, &header, payload);
+                self.pass_on(now, side, &header, payload);
             }
         }
         self.release_due(now, side);
@@ -222,18 +222,18 @@ impl Processor {
 
     fn release_held_of(&mut self, now: Instant, side: RelaySide) {
         while let Some(held) = of(&mut self.peers, side).reorder.take_next() {
-            self.process(now, side, &held.header, &held.payload);
+            self.pass_on(now, side, &held.header, &held.payload);
         }
     }
 
     fn release_due(&mut self, now: Instant, side: RelaySide) {
         while let Some(held) = of(&mut self.peers, side).reorder.poll(now) {
-            self.process(now, side, &held.header, &held.payload);
+            self.pass_on(now, side, &held.header, &held.payload);
         }
     }
 
     /// Decodes an RTP packet whose turn has come, and passes its audio or digit on.
-    fn process(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
+    fn pass_on(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
         let (is_carried, is_heard, is_listened) =
             (self.carries(side), !self.plays_to(side.other()), self.plays_to(side));
         let Processor { audio, peers: [ingress, egress], attachments, packets, events, listener, .. } = self;

@@ -1,5 +1,7 @@
 //! A caller that a flow has answered keeps a live dialog while a target rings, and each new leg obeys the present rules.
 
+use tests::ladder::Message;
+
 use super::*;
 
 const MOBILE: &str = "+12025550199";
@@ -158,7 +160,7 @@ fn a_successor_keeps_the_settings_of_a_deleted_trunk() {
 fn a_target_whose_trunk_is_deleted_while_another_rings_is_skipped() {
     let ladder = cluster("");
     ladder.add("trunk = [{ name = 'other', delivery.targets = ['sip:203.0.113.9'] }]");
-    deliver_to(&ladder, &[AGENT, "trunk:other", "sip:last@192.0.2.21"]);
+    deliver_to(&ladder, &[AGENT, "trunk:other:agent", "sip:last@192.0.2.21"]);
     let [carrier, desk] = peers(&ladder);
     let [other, last] = ["203.0.113.9", "192.0.2.21"].map(|address| ladder.udp(address));
     carrier.calls(NUMBER);
@@ -175,10 +177,9 @@ fn a_repeated_invite_with_other_codecs_has_a_higher_version() {
     let ladder = cluster("");
     let [carrier, desk] = peers(&ladder);
     carrier.calls(NUMBER);
-    let version =
-        |leg: Leg<'_>| leg.first().sdp_line("o=").split(' ').nth(2).unwrap().parse::<u64>().unwrap();
-    let first = desk.is_called().responds(488);
-    let second = desk.is_called();
-    assert_eq!(first.first().header("Call-ID"), second.first().header("Call-ID"));
-    assert_eq!(version(second), version(first) + 1);
+    let version = |invite: &Message| invite.sdp_line("o=").split(' ').nth(2).unwrap().parse::<u64>().unwrap();
+    let agent = desk.is_called().responds(488);
+    let (first, second) = (agent.first(), agent.receives("INVITE").last());
+    assert_ne!(first.formats(), second.formats());
+    assert_eq!(version(&second), version(&first) + 1);
 }
