@@ -90,7 +90,6 @@ mod tests {
 
     /// The table is the end of its page. `BANYAN_PAGES=write` writes it.
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "the test keeps a page of the manual")]
     fn the_manual_lists_every_event() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/cdr-fields.md");
         let page = std::fs::read_to_string(path).unwrap();
