@@ -455,19 +455,22 @@ fn capped(per_hour: &str, per_day: &str) -> Resource {
 }
 
 #[test]
-fn a_call_keeps_the_rate_of_its_answer_when_the_tariff_changes() {
-    let mut house = House::of_today(Some("10"), tariff([1, 1], "0.06", "0"));
-    let (early, ringing) = (house.answered(), house.admitted());
-    house.put(tariff([1, 1], "0.6", "0"));
-    house.answer(ringing);
-    house.put(tariff([60, 60], "6", "1"));
-    house.reload();
-    house.talk(early, 100);
-    house.hang_up(ringing);
-    // 100 s at 0.06 a minute, and 100 s at 0.6.
-    assert_eq!(house.figures(), ("-1.1".to_owned(), "0".to_owned()));
-    let billed = house.crew.state.cdrs().map(|(_, cdr)| cdr.price.as_ref().unwrap().billed_s);
-    assert_eq!(billed.collect::<Vec<_>>(), [Some(100), Some(100)]);
+fn a_call_keeps_its_rate_when_the_tariff_changes() {
+    // At version 15 that is the rate of its answer: 100 s at 0.06 a minute, and 100 s at 0.6. Later it is that of its admission.
+    for (version, balance) in [(15, "-1.1"), (cluster::APPLY_VERSION, "-0.2")] {
+        let mut house = House::new(1, Some("10"), tariff([1, 1], "0.06", "0"));
+        assert_eq!(house.say(Command::RaiseVersion(version)), Outcome::Done);
+        let (early, ringing) = (house.answered(), house.admitted());
+        house.put(tariff([1, 1], "0.6", "0"));
+        house.answer(ringing);
+        house.put(tariff([60, 60], "6", "1"));
+        house.reload();
+        house.talk(early, 100);
+        house.hang_up(ringing);
+        assert_eq!(house.figures(), (balance.to_owned(), "0".to_owned()));
+        let billed = house.crew.state.cdrs().map(|(_, cdr)| cdr.price.as_ref().unwrap().billed_s);
+        assert_eq!(billed.collect::<Vec<_>>(), [Some(100), Some(100)]);
+    }
 }
 
 #[test]
