@@ -11,7 +11,8 @@ use crate::balance::Payment;
 /// A tenant's history, for its statements.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Journal {
-    /// What it has had since each day on which that changed. Days count from 1970, in UTC.
+    /// What it has had since each day on which that changed, in the order of the changes. Days count from 1970, in UTC.
+    /// After a wrong date is corrected, an entry supersedes earlier ones with later days.
     pub holdings: Vec<(i64, Vec<Holding>)>,
     /// Its payments with their currencies, oldest first.
     pub payments: Vec<(String, Payment)>,

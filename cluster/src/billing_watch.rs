@@ -19,8 +19,8 @@ type Amounts = BTreeMap<(String, String), u64>;
 /// What the watch remembers between two looks.
 #[derive(Default)]
 pub struct BillingWatch {
-    /// The version of the resources whose holdings the state has.
-    recorded: Option<u64>,
+    /// The version of the resources whose holdings the state has, and the day for which that was checked.
+    recorded: Option<(u64, i64)>,
     /// A day, and the mean of the dearest hours of the seven days before it.
     usual: Option<(i64, Amounts)>,
 }
@@ -35,11 +35,12 @@ impl BillingWatch {
             return;
         }
         let propose = |order| cluster.proposer().tell(Command::Billing(Box::new(order)), Urgency::Soon);
-        if self.recorded != Some(resources.version) {
-            let changed = changed_holdings(cluster, &resources);
-            self.recorded = changed.is_empty().then_some(resources.version);
+        let today = now.0.div_euclid(DAY_MS);
+        if self.recorded != Some((resources.version, today)) && is_date_committed(cluster, now) {
+            let changed = changed_holdings(cluster, &resources, today);
+            self.recorded = changed.is_empty().then_some((resources.version, today));
             for some in changed.chunks(ORDER_MAX).take(ORDERS_MAX) {
-                propose(BillingOrder::Holdings(now.0.div_euclid(DAY_MS), some.to_vec()));
+                propose(BillingOrder::Holdings(today, some.to_vec()));
             }
         }
         let unpriced = cluster.read(|state| state.unpriced_calls().clone());
@@ -161,17 +162,29 @@ fn changes(
 }
 
 /// The tenants whose holdings are not those that their journals have last.
-fn changed_holdings(cluster: &Cluster, resources: &Resources) -> Vec<(Name, Vec<Holding>)> {
+fn changed_holdings(cluster: &Cluster, resources: &Resources, today: i64) -> Vec<(Name, Vec<Holding>)> {
     let mut all = Holding::all(resources, |_| true);
-    for (tenant, journal) in &cluster.read(|state| state.journals().clone()) {
+    let (journals, is_kept) = cluster.read(|state| (state.journals().clone(), state.calendar().is_kept()));
+    for (tenant, journal) in &journals {
         let last = journal.holdings_on(i64::MAX);
-        if all.get(tenant).map_or(last.is_empty(), |held| held == last) {
+        // The last entry is of a later day if the date has been set back.
+        let is_in_force = !is_kept || journal.holdings_on(today) == last;
+        if is_in_force && all.get(tenant).map_or(last.is_empty(), |held| held == last) {
             all.remove(tenant);
         } else {
             all.entry(tenant.clone()).or_default();
         }
     }
     all.into_iter().collect()
+}
+
+/// Whether the state knows of each leap of the calendar up to `now`. It corrects only the entries that follow a leap.
+fn is_date_committed(cluster: &Cluster, now: WallTime) -> bool {
+    let time = cluster.time();
+    cluster.read(|state| {
+        let calendar = state.calendar();
+        !calendar.is_kept() || calendar.date(time).0.abs_diff(now.0) < HOUR_MS.unsigned_abs()
+    })
 }
 
 const HOUR_MS: i64 = 3_600_000;

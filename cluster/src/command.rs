@@ -162,6 +162,8 @@ pub enum Command {
     User(Box<crate::UserOrder>),
     /// Updates the TCP connections of a home. Since version 16.
     Connections(Box<crate::ConnectionUpdate>),
+    /// The leader reports calendar time. Since version 16.
+    Calendar(Box<crate::CalendarReport>),
 }
 
 impl Command {
@@ -197,6 +199,7 @@ impl Command {
             | Command::Access(_)
             | Command::Edit(_)
             | Command::Certificate(_)
+            | Command::Calendar(_)
             | Command::Exhausted(_)
             | Command::Unbind(..)
             | Command::Blocklist(_)

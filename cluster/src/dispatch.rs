@@ -52,7 +52,7 @@ impl Dispatch {
             proposer: main.proposer.clone(),
             group: main.group.clone(),
             rounds: Rounds::new(crate::shard::concurrent_batches(main.replica.clone())),
-            time: Arc::new(move |term| time.stamp(term, copy.heard())),
+            time: Arc::new(move |term| time.stamp(term, copy.heard(), !copy.keeps_calendar())),
             seams: main.seams.clone(),
         };
         let shards = Shards::open(main).await;

@@ -77,8 +77,8 @@ pub use removal::Removal;
 pub use replica::Applied;
 pub use sink::{SinkProgress, SinkReport, SinkStep};
 pub use state::{
-    APPLY_VERSION, Activation, Delta, HomeKind, LiveCall, LiveCallCounts, LiveCalls, Restore, SnapshotError,
-    StageOrder, State, Usage,
+    APPLY_VERSION, Activation, Calendar, CalendarReport, Delta, HomeKind, LiveCall, LiveCallCounts,
+    LiveCalls, Restore, SnapshotError, StageOrder, State, Usage,
 };
 pub use unpriced::UnpricedCall;
 pub use user::{PasswordHash, Session, User, UserOrder};

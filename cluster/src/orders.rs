@@ -13,7 +13,7 @@ use crate::cluster::loader::{self, Loader};
 use crate::command::{Command, Outcome, Refused};
 use crate::proposer::Urgency;
 use crate::sink::SinkReport;
-use crate::state::{PromptKey, Restore};
+use crate::state::{CalendarReport, PromptKey, Restore};
 
 impl Cluster {
     /// Proposes this node's zone and weight unless the state has them. Call it periodically: during an upgrade it has
@@ -138,6 +138,14 @@ impl Cluster {
 
         if self.read(is_news) && self.may_send() && self.proposer().backlog().commands < BACKLOG_MAX {
             self.proposer().tell(Command::Exhausted(exhausted), crate::proposer::Urgency::Urgent);
+        }
+    }
+
+    /// Proposes the leader's report of calendar time.
+    pub fn report_calendar(&self, report: CalendarReport) {
+        let is_supported = self.read(|state| state.version().keeps_calendar());
+        if is_supported && self.may_send() && self.proposer().backlog().commands < BACKLOG_MAX {
+            self.proposer().tell(Command::Calendar(Box::new(report)), Urgency::Urgent);
         }
     }
 

@@ -69,6 +69,8 @@ pub(crate) struct Replica {
     marks: Mutex<Marks>,
     /// The time on the last batch, and when it was applied.
     heard: Mutex<(ClusterTime, Instant)>,
+    /// Whether the state keeps a calendar. The proposer reads it under its own lock, which `apply` takes after that of the state.
+    keeps_calendar: AtomicBool,
 }
 
 struct Audience {
@@ -92,6 +94,7 @@ impl Replica {
             node,
             clock,
             heard,
+            keeps_calendar: AtomicBool::new(state.calendar().is_kept()),
             marks: Mutex::default(),
             state: Mutex::new(state),
             audience: Mutex::new(Audience { sink, deltas: Vec::new() }),
@@ -127,6 +130,7 @@ impl Replica {
         self.term.store(term, Ordering::Relaxed);
         let mut audience = self.audience.lock().unwrap_or_else(PoisonError::into_inner);
         self.hear(state.time());
+        self.keeps_calendar.store(state.calendar().is_kept(), Ordering::Relaxed);
         self.proposer.follow_version(&state);
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
         self.marks().clear();
@@ -162,6 +166,11 @@ impl Replica {
     /// The cluster's time on the last batch that was applied, and when it was.
     pub(crate) fn heard(&self) -> (ClusterTime, Instant) {
         *self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the state keeps a calendar.
+    pub(crate) fn keeps_calendar(&self) -> bool {
+        self.keeps_calendar.load(Ordering::Relaxed)
     }
 
     /// This node's estimate of cluster time: the time of the last batch plus the time elapsed since.
@@ -222,6 +231,7 @@ impl Replicated for Replica {
             if stamped.batch.commands.iter().any(|it| matches!(it, Command::RaiseVersion(_))) {
                 self.proposer.follow_version(&state);
             }
+            self.keeps_calendar.store(state.calendar().is_kept(), Ordering::Relaxed);
             (verdict, state.digest())
         };
         self.marks().note(Mark { index, digest });

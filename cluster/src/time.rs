@@ -1,5 +1,5 @@
-//! The leader's clock: cluster time goes on from the last committed batch by the leader's own monotonic
-//! clock, drawn towards civil time by at most 5 %, never stepped.
+//! The leader's clock: elapsed time goes on from the last committed batch by the leader's monotonic clock, and never
+//! steps. Until the state keeps a calendar, elapsed time serves as one, and is drawn towards the wall clock by at most 5 %.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -22,17 +22,20 @@ impl LeaderTime {
 
     /// The current time for the leader of `term`. `heard` is the time of the last applied batch, and when it was
     /// applied.
-    pub(crate) fn stamp(&self, term: u64, heard: (ClusterTime, Instant)) -> ClusterTime {
+    pub(crate) fn stamp(&self, term: u64, heard: (ClusterTime, Instant), is_steered: bool) -> ClusterTime {
         let (now, wall) = (self.clock.now(), self.clock.wall());
         let mut leading = self.leading.lock().unwrap_or_else(PoisonError::into_inner);
         match &mut *leading {
             Some((of, clock)) if *of == term => {
                 clock.catch_up(heard);
-                clock.stamp(now, wall)
+                if is_steered { clock.stamp(now, wall) } else { clock.stamp_unsteered(now) }
             }
             stale => {
                 let mut clock = LeaderClock::new(heard.0, heard.1, wall);
-                let time = clock.stamp(now, wall);
+                if !is_steered {
+                    clock.permille = 1000;
+                }
+                let time = if is_steered { clock.stamp(now, wall) } else { clock.at(now) };
                 *stale = Some((term, clock));
                 time
             }
@@ -66,6 +69,14 @@ impl LeaderClock {
             self.steer(wall);
         }
         time
+    }
+
+    /// The cluster's time now. From now on it runs at the rate of the monotonic clock.
+    fn stamp_unsteered(&mut self, now: Instant) -> ClusterTime {
+        if self.permille != 1000 {
+            *self = LeaderClock { anchor: self.at(now), anchored_at: now, permille: 1000 };
+        }
+        self.at(now)
     }
 
     /// Advances to the time of an earlier leader's batch, which may be applied only after the election.
@@ -137,12 +148,21 @@ mod tests {
         let hand = Arc::new(Hand(Mutex::new((at(9_000), WallTime(1_000_000)))));
         let time = LeaderTime::new(hand.clone());
         let last = (ClusterTime(4_600_000), at(8_000));
-        assert_eq!(time.stamp(7, last), ClusterTime(4_600_950));
+        assert_eq!(time.stamp(7, last, true), ClusterTime(4_600_950));
         // A batch of the leader before, which comes to light only now, is later than that.
         *hand.0.lock().unwrap_or_else(PoisonError::into_inner) = (at(9_100), WallTime(1_000_100));
-        assert_eq!(time.stamp(7, (ClusterTime(4_602_000), at(9_000))), ClusterTime(4_602_095));
+        assert_eq!(time.stamp(7, (ClusterTime(4_602_000), at(9_000)), true), ClusterTime(4_602_095));
         // A new term restarts from the last applied batch, not from this node's own clock.
-        assert_eq!(time.stamp(9, (ClusterTime(4_601_500), at(9_100))), ClusterTime(4_601_500));
+        assert_eq!(time.stamp(9, (ClusterTime(4_601_500), at(9_100)), true), ClusterTime(4_601_500));
+    }
+
+    #[test]
+    fn with_a_calendar_the_wall_clock_has_no_effect() {
+        let hand = Arc::new(Hand(Mutex::new((at(9_000), WallTime(1_000_000)))));
+        let (time, last) = (LeaderTime::new(hand.clone()), (ClusterTime(4_600_000), at(8_000)));
+        assert_eq!(time.stamp(7, last, false), ClusterTime(4_601_000));
+        *hand.0.lock().unwrap() = (at(3_609_000), WallTime(0));
+        assert_eq!(time.stamp(7, last, false), ClusterTime(8_201_000));
     }
 
     #[test]

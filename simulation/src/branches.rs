@@ -203,6 +203,7 @@ fn plain(command: &Command) -> &'static str {
         Command::Access(_) => "access",
         Command::User(_) => "user",
         Command::Connections(_) => "connections",
+        Command::Calendar(_) => "calendar",
         Command::Edit(_) => "edit",
         Command::Certificate(_) => "certificate",
         Command::NodePlacement(_) => "seat",

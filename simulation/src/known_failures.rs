@@ -26,22 +26,6 @@ pub struct KnownFailure {
 /// Every known failure.
 pub const ALL: &[KnownFailure] = &[
     KnownFailure {
-        name: "wrong-clock-billed",
-        plans: &["fast-clock-billed", "slow-clock-billed"],
-        invariant: "I-50",
-        texts: &["longer than the whole run"],
-        circumstances: &[],
-        faults: &[Kind::ClockWrong],
-    },
-    KnownFailure {
-        name: "wrong-clock-duration",
-        plans: &["wrong-clock-duration"],
-        invariant: "I-71",
-        texts: &["a wrong duration is billed"],
-        circumstances: &["wrong-clock"],
-        faults: &[],
-    },
-    KnownFailure {
         name: "recorder-in-another-network",
         plans: &["recorder-in-another-network"],
         invariant: "I-68",
@@ -80,14 +64,6 @@ pub const ALL: &[KnownFailure] = &[
         texts: &["`attended`", "NOTIFY reports 488|the customer ends with Released"],
         circumstances: &["direct", "joined|recoded"],
         faults: &[],
-    },
-    KnownFailure {
-        name: "clock-jump-duration",
-        plans: &["clock-jump-duration"],
-        invariant: "I-71",
-        texts: &["a wrong duration is billed"],
-        circumstances: &["cluster-changed"],
-        faults: &[Kind::ClockJump],
     },
     KnownFailure {
         name: "hang-up-order-loses-bye",

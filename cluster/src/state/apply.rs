@@ -16,7 +16,7 @@ use super::stage::Staging;
 use super::step::Step;
 use super::third_release;
 use super::windows::AllWindows;
-use super::{Delta, State};
+use super::{CalendarReport, Delta, State};
 use crate::access::Edit;
 use crate::balance::BalanceOrder;
 use crate::command::{Batch, Command, Outcome, Refused, Stamped, Verdict};
@@ -30,7 +30,9 @@ impl State {
         if planted("time-turned-back") {
             self.time = stamped.time;
         }
-        self.balances.spending_mut().set_time(self.time);
+        self.calendar.advance(self.term, self.time);
+        let window_time = self.window_time();
+        self.balances.spending_mut().set_time(window_time);
         self.balances.set_matching(self.version().matching());
         self.invites.forget(self.time);
         self.proofs.forget(self.time);
@@ -112,6 +114,7 @@ impl State {
             }
             Command::User(order) => outcome(self.users.order(order, &self.resources)),
             Command::Connections(update) => outcome(self.update_connections(batch.node, update)),
+            Command::Calendar(report) => outcome(self.set_calendar(report)),
             Command::Orders(_) => Outcome::Refused(Refused::Stale),
             Command::Blocklist(change) => outcome(self.change_blocklist(change, deltas)),
         }
@@ -121,16 +124,34 @@ impl State {
     pub(super) fn count(&mut self, names: &[Name]) {
         for name in names {
             if let Some(trunk) = self.resources.trunks.get(name) {
-                self.windows.count(trunk, self.time);
+                self.windows.count(trunk, self.window_time());
                 if planted("call-counted-twice") {
-                    self.windows.count(trunk, self.time);
+                    self.windows.count(trunk, self.window_time());
                 }
+                self.calendar.note_call(self.term, name);
                 let mut mixer = Mixer::new(b'w');
                 mixer.bytes(name.as_bytes());
                 mixer.number(self.time.0);
                 self.history = self.history.wrapping_add(mixer.finish());
             }
         }
+    }
+
+    /// Applies a leader's report, and corrects the times that it shows to be wrong.
+    fn set_calendar(&mut self, report: &CalendarReport) -> Result<(), Refused> {
+        if !self.version().keeps_calendar() || report.term != self.term {
+            return Err(Refused::Stale);
+        }
+        let misdated = self.calendar.apply(report, self.time);
+        let now = self.window_time();
+        self.balances.spending_mut().set_time(now);
+        for (name, calls) in &misdated.calls {
+            if let Some(trunk) = self.resources.trunks.get(name) {
+                self.windows.recount(trunk, *calls, now);
+            }
+        }
+        Bookkeeper::of(self).move_to_today(&misdated.entries);
+        Ok(())
     }
 
     /// Rates a record, takes its price, and gives it its number.

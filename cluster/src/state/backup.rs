@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use machine::ClusterTime;
 use record::HomeId;
 use serde::{Deserialize, Serialize};
 use trunk::{Kind, Name, Resources, Row, Word};
@@ -24,7 +25,8 @@ use crate::registration::{Binding, Device};
 use crate::user::{User, UserOrder};
 use crate::v2::{Frozen as _, OldRestore};
 
-/// The contents of a backup, to be restored into an empty cluster.
+/// The contents of a backup, to be restored into an empty cluster. The times of windows and bindings are calendar times,
+/// since each cluster has its own elapsed time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Restore {
     resources: Arc<Resources>,
@@ -85,9 +87,12 @@ impl Restore {
         };
         let bindings = state.bindings.iter().filter_map(|(trunk, account, binding)| {
             let home = state.roster.homes().get(&binding.place.home)?.clone();
-            Some(Bound { trunk: trunk.clone(), account, home, binding: binding.clone() })
+            let expires = ClusterTime(binding.expires.0.saturating_add_signed(state.calendar.offset_ms()));
+            let binding = Arc::new(Binding { expires, ..Binding::clone(binding) });
+            Some(Bound { trunk: trunk.clone(), account, home, binding })
         });
         let bindings = bindings.collect();
+        let windows_behind_ms = windows_behind_ms(&state);
 
         let balances = state.balances.iter().map(|(name, it)| (name.clone(), it.clone())).collect();
         let tokens = state.tokens().cloned().collect();
@@ -95,7 +100,11 @@ impl Restore {
         let journals = state.journals().clone().into_iter().collect();
         Ok(Restore {
             resources: state.resources,
-            windows: state.windows.into_rows().collect(),
+            windows: state
+                .windows
+                .into_rows()
+                .map(|(trunk, windows)| (trunk, windows.shifted(windows_behind_ms)))
+                .collect(),
             bindings,
             balances,
             tokens,
@@ -165,6 +174,7 @@ impl State {
         };
         let kept = State {
             time: self.time,
+            calendar: self.calendar.clone(),
             resources: self.resources.clone(),
             roster: Roster::new(BTreeMap::new(), self.roster.homes().clone(), BTreeMap::new(), 0),
             windows: self.windows.clone(),
@@ -204,7 +214,9 @@ impl State {
     /// then the cluster's own stays.
     pub(super) fn put_back(&mut self, kept: &Kept) {
         match kept {
-            Kept::Windows(trunk, windows) => self.windows.put(trunk.clone(), Windows::clone(windows)),
+            Kept::Windows(trunk, windows) => {
+                self.windows.put(trunk.clone(), Windows::clone(windows).shifted(-windows_behind_ms(self)));
+            }
             Kept::Binding(device, bound) => self.bind_again(bound, device.clone()),
             Kept::Balance(tenant, balance) => {
                 drop(self.balances.put(tenant, balance, &self.resources));
@@ -227,8 +239,11 @@ impl State {
     }
 
     fn bind_again(&mut self, Bound { trunk, account, home, binding }: &Bound, device: Device) {
-        if let Some(here) = self.home_like(home).filter(|_| binding.expires > self.time) {
-            let mut binding = Binding { device, ..Binding::clone(binding) };
+        let expires = ClusterTime(binding.expires.0.saturating_sub_signed(self.calendar.offset_ms()));
+        if expires > self.time
+            && let Some(here) = self.home_like(home)
+        {
+            let mut binding = Binding { device, expires, ..Binding::clone(binding) };
             binding.place.home = here;
             self.bindings.put((trunk.clone(), *account), Arc::new(binding));
         }
@@ -239,6 +254,11 @@ impl State {
         let found = self.roster.homes().iter().find(|(_, home)| home.is_like(other));
         found.map(|(id, _)| *id)
     }
+}
+
+/// How far the time of a state's windows is behind calendar time.
+fn windows_behind_ms(state: &State) -> i64 {
+    state.calendar.date(state.time).0.saturating_sub_unsigned(state.window_time().0)
 }
 
 /// The label that distinguishes a backup from other snapshots.

@@ -1,5 +1,6 @@
 //! Tenants' journals, and the alerts about their money.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
@@ -8,9 +9,9 @@ use record::Cdr;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Resources};
 
-use super::State;
 use super::balances::Balances;
 use super::digest::Mixer;
+use super::{Calendar, State};
 use crate::balance::Payment;
 use crate::billing::{AlertKind, BillingOrder, DAY_MS, Holding, Journal, TenantAlert};
 use crate::codec;
@@ -86,11 +87,18 @@ impl Billing {
         Arc::make_mut(self.journals.entry(tenant.clone()).or_default())
     }
 
-    fn hold(&mut self, tenant: &Name, day: i64, holdings: &[Holding]) {
+    fn hold(&mut self, tenant: &Name, mut day: i64, holdings: &[Holding], calendar: &mut Calendar) {
         let journal = self.journal(tenant);
-        // A leader whose clock is behind changes no day before the last one that is recorded.
-        let day = journal.holdings.last().map_or(day, |(last, _)| day.max(*last));
-        journal.holdings.pop_if(|(last, _)| *last == day);
+        let last_day = journal.holdings.last().map(|(last, _)| *last);
+        if !calendar.is_kept() {
+            // The day is by one leader's clock, which may be behind.
+            day = last_day.map_or(day, |last| day.max(last));
+        }
+        if last_day == Some(day) && !calendar.protects_last_entry(tenant) {
+            journal.holdings.pop();
+        } else {
+            calendar.note_entry(tenant);
+        }
         journal.holdings.push((day, holdings.to_vec()));
         if journal.holdings.len() > HOLDINGS_MAX {
             journal.holdings.remove(0);
@@ -165,6 +173,7 @@ impl Billing {
 /// Makes entries in journals at one moment of the cluster's time.
 pub(super) struct Bookkeeper<'a> {
     billing: &'a mut Billing,
+    calendar: &'a mut Calendar,
     balances: &'a mut Balances,
     history: &'a mut u64,
     resources: &'a Resources,
@@ -175,16 +184,28 @@ pub(super) struct Bookkeeper<'a> {
 
 impl<'a> Bookkeeper<'a> {
     pub(super) fn of(state: &'a mut State) -> Bookkeeper<'a> {
-        let (is_on, now) =
-            (state.version().has_billing(), WallTime(i64::try_from(state.time.0).unwrap_or(i64::MAX)));
-        let State { billing, balances, history, resources, .. } = state;
-        Bookkeeper { billing, balances, history, resources, now, is_on }
+        let (is_on, now) = (state.version().has_billing(), state.calendar.date(state.time));
+        let State { billing, calendar, balances, history, resources, .. } = state;
+        Bookkeeper { billing, calendar, balances, history, resources, now, is_on }
+    }
+
+    /// Replaces so many of the last holdings of each tenant by one entry of today.
+    pub(super) fn move_to_today(&mut self, entries: &BTreeMap<Name, u32>) {
+        let today = self.now.0.div_euclid(DAY_MS);
+        for (tenant, count) in entries {
+            let holdings = &mut self.billing.journal(tenant).holdings;
+            let mut misdated = holdings.split_off(holdings.len().saturating_sub(*count as usize));
+            holdings.extend(misdated.pop().map(|(_, last)| (today, last)));
+            self.add_to_history(&(tenant, today));
+        }
     }
 
     pub(super) fn order_billing(&mut self, order: &BillingOrder) {
         match order {
             BillingOrder::Holdings(day, all) => {
-                all.iter().for_each(|(tenant, holdings)| self.billing.hold(tenant, *day, holdings));
+                for (tenant, holdings) in all {
+                    self.billing.hold(tenant, *day, holdings, self.calendar);
+                }
             }
             BillingOrder::Alerts(all) => all.iter().for_each(|alert| self.billing.alert(alert)),
             BillingOrder::ClearUnpriced(at, calls) => {

@@ -9,6 +9,7 @@ mod backup;
 mod balances;
 mod billing;
 mod bindings;
+mod calendar;
 mod call_counts;
 mod calls;
 mod cdrs;
@@ -59,6 +60,7 @@ use crate::sink::SinkProgress;
 pub use backup::Restore;
 pub(crate) use backup::{Bound, Kept};
 pub(crate) use balances::PAYMENTS_MAX;
+pub use calendar::{Calendar, CalendarReport};
 pub use call_counts::LiveCallCounts;
 pub use homes::{Home, HomeKind};
 pub use live::{LiveCall, LiveCalls};
@@ -81,6 +83,7 @@ pub(crate) use windows::Windows;
 #[derive(Clone, Debug, Default)]
 pub struct State {
     time: ClusterTime,
+    calendar: Calendar,
     resources: Arc<Resources>,
     roster: roster::Roster,
     calls: calls::Calls,
@@ -183,6 +186,21 @@ impl State {
         self.time
     }
 
+    /// The relation of calendar time to elapsed time.
+    pub fn calendar(&self) -> &Calendar {
+        &self.calendar
+    }
+
+    /// Whether the calendar is that of the leader whose batches are being applied.
+    pub fn is_calendar_settled(&self) -> bool {
+        self.calendar.is_settled(self.term)
+    }
+
+    /// The time in which the windows of limits count.
+    fn window_time(&self) -> ClusterTime {
+        self.calendar.with_outages(self.time)
+    }
+
     /// The resources that operators have configured.
     pub fn resources(&self) -> &Arc<Resources> {
         &self.resources
@@ -281,7 +299,7 @@ impl State {
     /// The usage of a scope's limits.
     pub fn usage(&self, scope: &Scope) -> Usage {
         let [minute, hour, day, week] = match scope {
-            Scope::Trunk(name) => self.windows.get(name).map_or([0; 4], |w| w.counts(self.time)),
+            Scope::Trunk(name) => self.windows.get(name).map_or([0; 4], |w| w.counts(self.window_time())),
             Scope::Gateway(_) => [0; 4],
         };
         Usage { concurrent: self.slots.used(scope) as u32, minute, hour, day, week }
@@ -436,6 +454,7 @@ impl State {
             self.slots.digest(),
             self.emergency_callers.digest(),
             self.connections.digest(),
+            self.calendar.digest(),
             self.bindings.digest(),
             self.enrolments.digest(),
             self.health.digest(),

@@ -104,6 +104,7 @@ enum Section {
     EmergencyCaller(Name, ClusterTime),
     Connection(HomeId, crate::Connection),
     DeletedParties(CallId, Vec<trunk::PartyResource>),
+    Calendar(Box<super::Calendar>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -186,6 +187,7 @@ impl State {
                     .into_rows()
                     .map(|(call, parties)| Section::DeletedParties(call, parties)),
             )
+            .chain(Some(self.calendar).filter(super::Calendar::is_kept).map(Box::new).map(Section::Calendar))
             .chain(seats)
             .chain(Some(self.shards).filter(|it| *it != Shards::default()).map(Box::new).map(Section::Shards))
             .chain(sinks)
@@ -263,6 +265,7 @@ impl State {
                 Section::Spent(tenant, spent) => state.balances.spending_mut().put(tenant, spent),
                 Section::Pins(call, pins) => state.pins.put(call, pins),
                 Section::DeletedParties(call, parties) => state.deleted_parties.put(call, parties),
+                Section::Calendar(calendar) => state.calendar = *calendar,
                 Section::User(row) => state.users.put(row),
                 Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
                 Section::Connection(home, ends) => state.connections.insert(home, ends),
@@ -292,7 +295,8 @@ impl State {
             if has_memory() { Ok(ControlFlow::Continue(())) } else { Err(SnapshotError::Memory) }
         })?;
         state.resources = Arc::new(draft.into_unchecked());
-        state.balances.spending_mut().set_time(state.time);
+        let window_time = state.window_time();
+        state.balances.spending_mut().set_time(window_time);
         state.balances.set_matching(state.version().matching());
         state.history = digest.wrapping_sub(state.kept_apart());
         Ok((label, state))

@@ -267,8 +267,11 @@ impl Step<'_> {
     fn window_full(&self, name: &Name, grants: Grants) -> Option<Limited> {
         let limits = &self.state.resources.trunks.get(name)?.limits;
         let (never, lent) = (Windows::default(), self.lent(&Scope::Trunk(name.clone()), grants));
-        let exceeded =
-            self.state.windows.get(name).unwrap_or(&never).exceeded(self.state.time, limits, lent)?;
+        let exceeded = self.state.windows.get(name).unwrap_or(&never).exceeded(
+            self.state.window_time(),
+            limits,
+            lent,
+        )?;
         Some(Limited {
             kind: exceeded.kind,
             scope: name.clone(),

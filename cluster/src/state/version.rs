@@ -121,7 +121,9 @@ gates! {
         /// Whether the live calls of a deleted trunk or gateway keep it.
         keeps_deleted_parties,
         /// Whether a call's record can have its events, the order of an attempt, and the SDP that a flow's targets are offered.
-        records_events
+        records_events,
+        /// Whether `Command::Calendar` can be proposed.
+        keeps_calendar
     }
 }
 

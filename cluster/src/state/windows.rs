@@ -38,6 +38,17 @@ impl AllWindows {
         }
     }
 
+    /// Counts a trunk's last calls at `now` instead.
+    pub(super) fn recount(&mut self, trunk: &Trunk, calls: u32, now: ClusterTime) {
+        let Some(windows) = self.0.get_mut(&trunk.name) else { return };
+        for _ in 0..calls {
+            windows.remove_last();
+        }
+        for _ in 0..calls {
+            windows.count(now, &trunk.limits);
+        }
+    }
+
     pub(super) fn into_rows(self) -> impl Iterator<Item = (Name, Windows)> {
         self.0.into_iter()
     }
@@ -134,6 +145,24 @@ impl Windows {
         self.week.add(now, WEEK);
     }
 
+    fn remove_last(&mut self) {
+        self.minute.pop_back();
+        self.hour.remove_last();
+        self.day.remove_last();
+        self.week.remove_last();
+    }
+
+    /// The same calls on a time scale that is `by_ms` ahead. Each goes to the nearest bucket.
+    pub(super) fn shifted(mut self, by_ms: i64) -> Windows {
+        for at in &mut self.minute {
+            at.0 = at.0.saturating_add_signed(by_ms);
+        }
+        self.hour.shift(by_ms, HOUR);
+        self.day.shift(by_ms, DAY);
+        self.week.shift(by_ms, WEEK);
+        self
+    }
+
     /// Calls in the minute (as far as its limit makes us look), hour, day and week.
     pub(super) fn counts(&self, now: ClusterTime) -> [u32; 4] {
         let minute = (self.minute.len() - self.minute.partition_point(|at| at.0 + MINUTE <= now.0)) as u32;
@@ -144,6 +173,22 @@ impl Windows {
 }
 
 impl Buckets {
+    fn remove_last(&mut self) {
+        if let Some((bucket, calls)) = self.0.pop_back()
+            && calls > 1
+        {
+            self.0.push_back((bucket, calls - 1));
+        }
+    }
+
+    fn shift(&mut self, by_ms: i64, shape: Shape) {
+        let bucket_ms = shape.bucket_ms.cast_signed();
+        let by = by_ms.saturating_add(bucket_ms / 2).div_euclid(bucket_ms);
+        for (bucket, _) in &mut self.0 {
+            *bucket = bucket.saturating_add_signed(by);
+        }
+    }
+
     fn count(&self, now: ClusterTime, shape: Shape) -> u32 {
         self.0.iter().filter(|(bucket, _)| shape.counts(*bucket, now)).map(|(_, calls)| calls).sum()
     }

@@ -59,7 +59,7 @@ fn assemble(node: &NodeHandle, recordings: &Recordings) {
 fn expire(node: &NodeHandle, recordings: &Recordings) {
     loop {
         std::thread::sleep(TURN);
-        if let Some(now) = node.clocks().earliest() {
+        if let Some(now) = node.clocks().reached() {
             recordings.expire(now, &|id| node.has_call_ended(id));
             std::thread::sleep(TURN * (TURNS_PER_SWEEP - 1));
         }

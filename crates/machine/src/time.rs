@@ -59,7 +59,7 @@ impl Sub<Duration> for Instant {
     }
 }
 
-/// Civil time in milliseconds since 1970-01-01T00:00:00Z. For people and CDRs; no decision rests on it.
+/// Calendar time in milliseconds since 1970-01-01T00:00:00Z. It may step, so it gives dates and no durations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct WallTime(pub i64);
 
@@ -116,8 +116,8 @@ const CYCLE_DAYS: i64 = 146_097;
 /// 1970-01-01 in chrono's day count, where 0001-01-01 is day 1.
 const UNIX_EPOCH_DAY: i32 = 719_163;
 
-/// Time as the cluster agrees on it, in milliseconds: stamped on each batch by the leader, monotonic over
-/// leaders. Windows, leases and deadlines in State use only this.
+/// The cluster's elapsed time in milliseconds. The leader stamps it on each batch, and it never steps. Durations and
+/// deadlines that outlive a node use only this.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterTime(pub u64);
 

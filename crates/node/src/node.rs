@@ -92,6 +92,7 @@ impl Node {
             metrics,
             chance,
             readiness,
+            time: Mutex::default(),
             refused,
             trace_buffer,
             ended_calls,
@@ -204,7 +205,7 @@ impl NodeHandle {
         self.parts.seal.open(owner, what, sealed)
     }
 
-    /// The wall-clock time.
+    /// Calendar time, which follows a majority of the nodes' wall clocks.
     pub fn wall(&self) -> machine::WallTime {
         self.parts.site.wall()
     }
@@ -526,6 +527,7 @@ async fn housekeeping(parts: Arc<Parts>) {
     let mut suspended_calls = SuspendedCalls::default();
     loop {
         parts.site.world.spawn.sleep_until(parts.site.now().next_tick(HOUSEKEEPING)).await;
+        parts.site.follow_clocks(parts.reporter.clocks().majority());
         parts.responses.expire(parts.site.now());
         parts.transport.expire();
         parts.keeper.share_homes().await;

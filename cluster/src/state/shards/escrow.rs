@@ -262,7 +262,13 @@ fn room(state: &State, scope: &Scope) -> u32 {
     let used = state.slots.used(scope) as u32 + state.calls.queues().ahead(scope, None, || usize::MAX);
     let slots = slots::limit(&state.resources, scope).map_or(u32::MAX, |limit| limit.saturating_sub(used));
     let Some(trunk) = trunk_of(scope).and_then(|name| state.resources.trunks.get(name)) else { return slots };
-    slots.min(state.windows.get(&trunk.name).unwrap_or(&Windows::default()).room(state.time, &trunk.limits))
+    slots.min(
+        state
+            .windows
+            .get(&trunk.name)
+            .unwrap_or(&Windows::default())
+            .room(state.window_time(), &trunk.limits),
+    )
 }
 
 const fn trunk_of(scope: &Scope) -> Option<&Name> {

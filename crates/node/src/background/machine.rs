@@ -83,10 +83,7 @@ fn check_time(
     let ahead_ms = wall.0 - last.1.0 - i64::try_from(passed.as_millis()).unwrap_or(i64::MAX);
     if ahead_ms.abs() > JUMP_MIN_MS {
         supplies.clock_jumps.fetch_add(1, Ordering::Relaxed);
-        tracing::warn!(
-            seconds = ahead_ms / 1_000,
-            "the machine's clock has jumped; calls in progress may be billed a wrong duration"
-        );
+        tracing::warn!(seconds = ahead_ms / 1_000, "the machine's clock has jumped");
     }
     (now, wall)
 }

@@ -25,7 +25,7 @@ pub struct Keeper {
 pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
     let (cluster, (stop, stopped)) = (node.cluster().clone(), channel());
     let (supplies, clock) = (node.parts.site.metrics.supplies.clone(), node.parts.site.world.clock.clone());
-    let reporter = node.parts.reporter.clone();
+    let (reporter, site) = (node.parts.reporter.clone(), node.parts.site.clone());
     let work = move || {
         crate::world::step_behind_calls();
         supplies.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
@@ -36,14 +36,14 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
             let rested = |began| clock.now() + (clock.now().since(began) * REST).min(6 * PAUSE);
             let began = clock.now();
             if began >= tend_at {
-                let age = age_by_own_clock(retention, reporter.clocks().earliest(), clock.wall());
+                let age = age_by_own_clock(retention, reporter.clocks().reached(), clock.wall());
                 let is_busy = cluster.tend_cdrs(Retention { age, ..retention });
                 supplies.records.store(cluster.cdr_bytes(), Ordering::Relaxed);
                 tend_at = if is_busy { rested(began) } else { began + PAUSE };
             }
             let began = clock.now();
             if began >= watch_at {
-                watch.look(&cluster, clock.wall());
+                watch.look(&cluster, site.wall());
                 watch_at = rested(began);
             }
         }
@@ -52,9 +52,9 @@ pub fn keep(node: &NodeHandle, retention: Retention) -> io::Result<Keeper> {
     Ok(Keeper { stop: Some(stop), thread: Some(thread) })
 }
 
-/// The age at which a file is old by every node's clock. `None` while those are not known.
-fn age_by_own_clock(retention: Retention, earliest: Option<WallTime>, own: WallTime) -> Option<Duration> {
-    let ahead_ms = u64::try_from(own.0.saturating_sub(earliest?.0)).unwrap_or(0);
+/// The age by this node's clock at which a file is old by a majority of the clocks. `None` while those are not known.
+fn age_by_own_clock(retention: Retention, reached: Option<WallTime>, own: WallTime) -> Option<Duration> {
+    let ahead_ms = u64::try_from(own.0.saturating_sub(reached?.0)).unwrap_or(0);
     Some(retention.age? + Duration::from_millis(ahead_ms))
 }
 
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn a_clock_that_is_ahead_removes_no_file_early() {
         let retention = Retention { age: Some(Duration::from_secs(90)), bytes: None };
-        let age = |earliest| age_by_own_clock(retention, earliest, WallTime(365_000));
+        let age = |reached| age_by_own_clock(retention, reached, WallTime(365_000));
         assert_eq!(age(Some(WallTime(0))), Some(Duration::from_secs(455)));
         assert_eq!(age(None), None);
     }

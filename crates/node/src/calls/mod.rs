@@ -392,13 +392,14 @@ impl Calls {
     /// Ends a call that can't be restored, which frees its slots and writes its CDR.
     fn release(self: &Arc<Calls>, id: CallId) {
         tracing::error!(call = %id, "call released");
-        let home = self.site.cluster.record(id).and_then(|record| self.common.homes.get(record.home));
-        if let Some(home) = home {
+        if let Some(record) = self.site.cluster.record(id)
+            && let Some(home) = self.common.homes.get(record.home)
+        {
             let end = call::End {
                 status: 500,
                 reason: "the call failed twice".to_owned(),
                 by: call::HangupBy::System,
-                at: self.site.wall(),
+                at: self.site.time_of_call(&record),
                 ingress_quality: None,
                 egress_quality: None,
                 events: Vec::new(),

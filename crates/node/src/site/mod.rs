@@ -13,12 +13,13 @@ pub(crate) mod readiness;
 pub(crate) mod replica;
 pub(crate) mod signing_key;
 pub(crate) mod start_error;
+pub(crate) mod time;
 
 use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use call::Secret;
+use call::{CallRecord, Secret};
 use env::{BoxFuture, Task};
 use machine::{Instant, WallTime};
 
@@ -31,7 +32,8 @@ use crate::observe::trace_buffer::TraceBuffer;
 use crate::site::chance::Chance;
 use crate::site::readiness::Readiness;
 use crate::site::replica::Replica;
-use crate::{NodeConfig, World};
+use crate::site::time::{Majority, Readings, Timekeeper};
+use crate::{NodeConfig, World, lock};
 
 /// The foundation that all parts of a node share.
 pub(crate) struct Site {
@@ -43,6 +45,7 @@ pub(crate) struct Site {
     pub(crate) metrics: Metrics,
     pub(crate) chance: Chance,
     pub(crate) readiness: Readiness,
+    pub(crate) time: Mutex<Timekeeper>,
     /// The rejected sources.
     pub(crate) refused: Mutex<RefusedSources>,
     /// The trace buffer, if tracing is enabled.
@@ -59,9 +62,31 @@ impl Site {
         self.world.clock.now()
     }
 
-    /// The wall-clock time.
+    /// Calendar time.
     pub(crate) fn wall(&self) -> WallTime {
-        self.world.clock.wall()
+        lock(&self.time).date(self.now(), self.world.clock.wall())
+    }
+
+    /// The present time of a recorded call.
+    pub(crate) fn time_of_call(&self, record: &CallRecord) -> WallTime {
+        self.with_time(|keeper, readings| keeper.time_of_call(readings, record))
+    }
+
+    /// Follows the cluster's wall clocks. The leader also keeps the replicated calendar.
+    pub(crate) fn follow_clocks(&self, majority: Majority) {
+        let cluster = self.cluster.cluster();
+        let leads = cluster.leads();
+        if let Some(report) = self.with_time(|keeper, readings| keeper.update(readings, majority, leads)) {
+            cluster.report_calendar(report);
+        }
+    }
+
+    fn with_time<T>(&self, act: impl FnOnce(&mut Timekeeper, Readings<'_>) -> T) -> T {
+        let (now, own, elapsed) = (self.now(), self.world.clock.wall(), self.cluster.time());
+        self.cluster.read(|state| {
+            let (calendar, is_settled) = (state.calendar(), state.is_calendar_settled());
+            act(&mut lock(&self.time), Readings { now, own, elapsed, calendar, is_settled })
+        })
     }
 
     /// Whether new calls are accepted.

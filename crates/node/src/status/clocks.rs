@@ -1,48 +1,62 @@
-//! The wall clocks of all nodes. A deletion can't be undone, so retention does not rely on one of them.
+//! The wall clocks of all nodes. Neither dates nor retention rely on one of them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use call::NodeId;
 use machine::WallTime;
 
 use crate::site::Site;
-use crate::status::report::Reports;
+use crate::site::time::{Majority, later};
 
 /// The wall clocks of a cluster's members, as one node knows them from their reports.
 #[derive(Debug)]
 pub struct Clocks {
     /// The earliest first.
     known: Vec<(WallTime, NodeId)>,
-    /// Whether they include every live member, and those are a majority.
-    is_complete: bool,
+    members: usize,
+    has_lease: bool,
+    /// The replicated calendar, which decides between two halves of the clocks.
+    committed: WallTime,
 }
 
 impl Clocks {
-    pub(crate) fn read(site: &Site, reports: &Reports) -> Clocks {
+    /// `reported` has the last reading of each other node, and its age.
+    pub(crate) fn read(site: &Site, reported: &BTreeMap<NodeId, (WallTime, Duration)>) -> Clocks {
         let members = site.cluster.cluster().status().members;
         let mut known = Vec::new();
-        let mut is_complete = site.cluster.may_send();
         for node in members.iter().map(|member| member.node) {
-            let wall = match reports.get(&node) {
-                _ if node == site.cluster.node() => Some(site.wall()),
-                Some((report, age)) if *age < FRESH => report.wall,
-                _ => None,
-            };
-            match wall {
-                Some(wall) => known.push((wall, node)),
-                None => {
-                    is_complete &= !site.cluster.read(|state| state.node(node).is_some_and(|it| it.alive))
-                }
+            match reported.get(&node) {
+                _ if node == site.cluster.node() => known.push((site.world.clock.wall(), node)),
+                Some((wall, age)) if *age < FRESH => known.push((later(*wall, *age), node)),
+                _ => {}
             }
         }
         known.sort_unstable();
-        Clocks { is_complete: is_complete && known.len() * 2 > members.len(), known }
+        let elapsed = site.cluster.time();
+        let committed = site.cluster.read(|state| state.calendar().date(elapsed));
+        Clocks { known, members: members.len(), has_lease: site.cluster.may_send(), committed }
     }
 
-    /// A time that every live node's clock has reached. `None` while one of them is unknown, or without a majority.
-    pub fn earliest(&self) -> Option<WallTime> {
-        let (wall, _) = self.known.first()?;
-        self.is_complete.then_some(*wall)
+    /// The time that the clocks of a majority of the members have reached. `None` without a majority.
+    pub fn reached(&self) -> Option<WallTime> {
+        let (wall, _) = self.known.iter().rev().nth(self.members / 2)?;
+        self.has_lease.then_some(*wall)
+    }
+
+    /// The median of the clocks, if a majority is known.
+    pub(crate) fn majority(&self) -> Majority {
+        let count = self.known.len();
+        if count * 2 <= self.members {
+            return Majority::Unknown;
+        }
+        if self.members == 1 {
+            return Majority::Alone;
+        }
+        let (lower, upper) = (self.known[(count - 1) / 2].0, self.known[count / 2].0);
+        // A reading of a clock, so that the calendar follows the clocks and not itself.
+        let is_upper_nearer = upper.0.abs_diff(self.committed.0) < lower.0.abs_diff(self.committed.0);
+        Majority::At(if is_upper_nearer { upper } else { lower })
     }
 
     /// The nodes with the earliest and the latest clock, and their difference in seconds, if that is more than a minute.

@@ -141,7 +141,7 @@ impl Reporter {
             waiting: status.backlog.commands as u64,
             lights: self.site.cluster.cluster().standing().lights,
             marks: self.site.cluster.cluster().marks(),
-            wall: Some(self.site.wall()),
+            wall: Some(self.site.world.clock.wall()),
         }
     }
 
@@ -186,7 +186,15 @@ impl Reporter {
 
     /// The wall clocks in those reports.
     pub(crate) fn clocks(&self) -> Clocks {
-        Clocks::read(&self.site, &self.reports())
+        let now = self.site.now();
+        let reports = lock(&self.reports);
+        let reported = reports
+            .heard
+            .iter()
+            .filter_map(|(node, (report, at))| Some((*node, (report.wall?, now.since(*at)))));
+        let reported = reported.collect();
+        drop(reports);
+        Clocks::read(&self.site, &reported)
     }
 
     /// Ends a call, wherever it is; false if no node carries it.

@@ -23,6 +23,7 @@ use crate::calls::ports::{self, PortsOf};
 use crate::site::Site;
 use crate::site::home::{Home, OpenEnd};
 use crate::site::home_ports::WaitingCaller;
+use crate::site::time::later;
 
 /// The messages of a call actor.
 #[derive(Debug)]
@@ -78,7 +79,7 @@ pub(crate) struct State {
     id: CallId,
     home: Arc<Home>,
     committer: Committer,
-    /// The monotonic and wall-clock time at which this actor started.
+    /// The monotonic time and the call's own time at which this actor started.
     since: (Instant, WallTime),
     begin: Option<(Arc<Context>, Begin)>,
     /// Inputs that arrived before the state machine existed.
@@ -108,11 +109,15 @@ impl State {
         committer: Committer,
         begin: (Arc<Context>, Begin),
     ) -> Box<State> {
+        let wall = match &begin.1 {
+            Begin::Record(record) => site.time_of_call(record),
+            Begin::Arrival(_) | Begin::Inquiry(..) => site.wall(),
+        };
         Box::new(State {
             id,
             home,
             committer,
-            since: (site.now(), site.wall()),
+            since: (site.now(), wall),
             begin: Some(begin),
             early: Vec::new(),
             call: None,
@@ -308,8 +313,7 @@ impl CallActor {
     /// alter the call's duration in its CDR and on the bill.
     fn time(&self, (began, wall): (Instant, WallTime)) -> (Instant, WallTime) {
         let now = self.calls.site.now();
-        let passed = i64::try_from(now.since(began).as_millis()).unwrap_or(i64::MAX);
-        (now, WallTime(wall.0.saturating_add(passed)))
+        (now, later(wall, now.since(began)))
     }
 
     /// Creates the state machine.

@@ -1,0 +1,197 @@
+//! A node's calendar time, which follows a majority of the wall clocks, and the time of calls that it takes over.
+
+use std::time::Duration;
+
+use call::{CallRecord, Phase};
+use cluster::{Calendar, CalendarReport};
+use machine::museum::planted;
+use machine::{ClusterTime, Instant, WallTime};
+
+/// The node's clocks and the replicated calendar at one moment.
+#[derive(Clone, Copy)]
+pub(crate) struct Readings<'a> {
+    pub(crate) now: Instant,
+    /// The node's own wall clock.
+    pub(crate) own: WallTime,
+    pub(crate) elapsed: ClusterTime,
+    pub(crate) calendar: &'a Calendar,
+    /// Whether the present leader has reported the calendar.
+    pub(crate) is_settled: bool,
+}
+
+/// What the wall clocks of the cluster show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Majority {
+    /// This node is the only member.
+    Alone,
+    /// Their median.
+    At(WallTime),
+    /// No majority of them is known.
+    Unknown,
+}
+
+/// Follows the cluster's wall clocks and its elapsed time.
+#[derive(Debug, Default)]
+pub(crate) struct Timekeeper {
+    /// The time of the majority, and when it was read.
+    majority: Option<(WallTime, Instant)>,
+    /// Since when the majority shows another time than that.
+    differs_since: Option<Instant>,
+    /// Elapsed time with outages when the calendar was last settled. `None` if this process has not seen it settled.
+    counted: Option<(ClusterTime, Instant)>,
+}
+
+impl Timekeeper {
+    /// Calendar time: the node's own clock, unless the majority shows another time.
+    pub(crate) fn date(&self, now: Instant, own: WallTime) -> WallTime {
+        if planted("own-clock-dates") {
+            return own;
+        }
+        match self.majority_at(now) {
+            Some(majority) if majority.0.abs_diff(own.0) > AGREEMENT_MS => majority,
+            _ => own,
+        }
+    }
+
+    fn majority_at(&self, now: Instant) -> Option<WallTime> {
+        self.majority.map(|(wall, at)| later(wall, now.since(at)))
+    }
+
+    /// Takes a new reading. Returns the report that the leader of `term` proposes, if one is due.
+    pub(crate) fn update(
+        &mut self,
+        readings: Readings<'_>,
+        majority: Majority,
+        leads: Option<u64>,
+    ) -> Option<CalendarReport> {
+        let Readings { now, own, elapsed, calendar, is_settled } = readings;
+        self.follow(now, majority);
+        if is_settled {
+            // A batch that is applied late shows an old time. So the last reading counts on, as slowly as a clock may.
+            let last = self.counted.map(|(time, at)| time + now.since(at) * 97 / 100);
+            self.counted = Some((calendar.with_outages(elapsed).max(last.unwrap_or_default()), now));
+        }
+        let term = leads?;
+        let lost_ms = u64::try_from(self.unreported_outage(readings).as_millis()).unwrap_or(u64::MAX);
+        let offset_ms = if majority != Majority::Unknown {
+            self.date(now, own).0.saturating_sub_unsigned(elapsed.0)
+        } else if self.counted.is_some() {
+            calendar.offset_ms().saturating_add_unsigned(lost_ms)
+        } else {
+            // Only wall clocks can tell how long this node was down, and one alone is not trusted.
+            return None;
+        };
+        // Until an entry of this term is applied, the calendar is settled for an earlier one.
+        let is_first = !is_settled && !calendar.is_settled(term);
+        let has_moved = calendar.is_settled(term) && offset_ms.abs_diff(calendar.offset_ms()) > DRIFT_MS_MAX;
+        (is_first || has_moved).then_some(CalendarReport { term, offset_ms, lost_ms })
+    }
+
+    fn follow(&mut self, now: Instant, majority: Majority) {
+        let wall = match majority {
+            Majority::At(wall) => wall,
+            Majority::Alone => {
+                self.majority = None;
+                return;
+            }
+            Majority::Unknown => return,
+        };
+        if self.majority_at(now).is_some_and(|known| known.0.abs_diff(wall.0) > AGREEMENT_MS) {
+            // Reports that were delayed look like clocks that are behind.
+            let since = *self.differs_since.get_or_insert(now);
+            if now.since(since) < STEP_AFTER {
+                return;
+            }
+        }
+        self.differs_since = None;
+        self.majority = Some((wall, now));
+    }
+
+    /// The time that elapsed time has lost since the calendar was last settled.
+    fn unreported_outage(&self, readings: Readings<'_>) -> Duration {
+        let Readings { now, own, elapsed, calendar, is_settled } = readings;
+        if is_settled {
+            return Duration::ZERO;
+        }
+        match self.counted {
+            Some((time, at)) => (time + now.since(at)).since(calendar.with_outages(elapsed)),
+            None => {
+                let ahead_ms = self.date(now, own).0.saturating_sub(calendar.date(elapsed).0);
+                Duration::from_millis(u64::try_from(ahead_ms).unwrap_or(0))
+            }
+        }
+    }
+
+    /// The present time of a recorded call: the times in its record, continued by elapsed time. So its duration does not
+    /// depend on this node's wall clock.
+    pub(crate) fn time_of_call(&self, readings: Readings<'_>, record: &CallRecord) -> WallTime {
+        let date = self.date(readings.now, readings.own);
+        if planted("successor-uses-its-clock") {
+            return date;
+        }
+        let attempt = record.attempts.last().map(|tried| (tried.started_at, record.moments.attempt));
+        let answer = match &record.phase {
+            Phase::Answered { confirm, .. } => Some((confirm.answered_at, record.moments.answered)),
+            Phase::Ringing { .. } => None,
+        };
+        let unreported = self.unreported_outage(readings);
+        let continued = |(wall, committed_at): (WallTime, ClusterTime)| {
+            Some(later(wall, readings.calendar.billed_between(committed_at, readings.elapsed, unreported)?))
+        };
+        // Each result is too early by the time that its commit took.
+        match attempt.into_iter().chain(answer).filter_map(continued).max() {
+            // An emergency call may have been committed long after it began.
+            Some(time) if record.admit.emergency => time.max(date),
+            Some(time) => time,
+            None => date,
+        }
+    }
+}
+
+/// A wall time plus a duration.
+pub(crate) fn later(wall: WallTime, by: Duration) -> WallTime {
+    WallTime(wall.0.saturating_add(i64::try_from(by.as_millis()).unwrap_or(i64::MAX)))
+}
+
+/// Two clocks agree if they differ by at most this.
+const AGREEMENT_MS: u64 = 2_000;
+/// The time for which the majority must show another time before calendar time steps.
+const STEP_AFTER: Duration = Duration::from_secs(2);
+/// The error of the replicated calendar at which the leader corrects it.
+const DRIFT_MS_MAX: u64 = 1_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ms: u64) -> Instant {
+        Instant::ZERO + Duration::from_millis(ms)
+    }
+
+    #[test]
+    fn the_own_clock_is_used_while_the_majority_agrees() {
+        let mut keeper = Timekeeper::default();
+        assert_eq!(keeper.date(at(0), WallTime(7)), WallTime(7));
+        keeper.follow(at(0), Majority::At(WallTime(100_000)));
+        keeper.follow(at(500), Majority::Unknown);
+        assert_eq!(keeper.date(at(1_000), WallTime(103_000)), WallTime(103_000));
+        assert_eq!(keeper.date(at(1_000), WallTime(103_001)), WallTime(101_000));
+        keeper.follow(at(1_000), Majority::Alone);
+        assert_eq!(keeper.date(at(1_000), WallTime(7)), WallTime(7));
+    }
+
+    #[test]
+    fn calendar_time_steps_only_when_the_majority_stays_at_another_time() {
+        let mut keeper = Timekeeper::default();
+        let mut date_after = |ms: u64, offset_ms: i64| {
+            keeper.follow(at(ms), Majority::At(WallTime(ms.cast_signed() + offset_ms)));
+            keeper.date(at(ms), WallTime(0)).0 - ms.cast_signed()
+        };
+        assert_eq!(date_after(0, 100_000), 100_000);
+        assert_eq!(date_after(1_000, 90_000), 100_000);
+        assert_eq!(date_after(2_000, 100_000), 100_000);
+        assert_eq!(date_after(3_000, 400_000), 100_000);
+        assert_eq!(date_after(4_999, 400_000), 100_000);
+        assert_eq!(date_after(5_000, 400_000), 400_000);
+    }
+}
