@@ -80,6 +80,17 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: the process did not run for seconds"
+      - alert: BanyanNodeCannotCarryCalls
+        expr: banyan_health{of=~"interface|reachability"} == 2
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: a network for SIP and media does not work; see banyan node status"
+      - alert: BanyanNodeNeedsAttention
+        expr: banyan_health{of=~"reachability|clock"} == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has a problem with its {{ $labels.of }}; see banyan node status"
       - alert: BanyanClockJumped
         expr: increase(banyan_clock_jumps_total[10m]) > 0
         labels: { severity: ticket }

@@ -2,7 +2,7 @@
 //! arrival and a seeded tie-break, so that no order of tasks can show through.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -43,6 +43,8 @@ pub struct Wire {
     weather: Mutex<PacketFaults>,
     /// The outside port of each socket whose NAT has rebound.
     nat: Mutex<std::collections::BTreeMap<SocketAddr, u16>>,
+    /// The nodes whose network for SIP and media passes no datagram.
+    dead_links: Mutex<BTreeSet<u64>>,
     /// Decides the routes. Without it, every address reaches every other.
     deployment: OnceLock<Deployment>,
     pub(crate) effects: Arc<Effects>,
@@ -223,6 +225,7 @@ impl Wire {
             tap,
             weather,
             nat: Mutex::default(),
+            dead_links: Mutex::default(),
             deployment: OnceLock::new(),
             effects,
             lines,
@@ -268,11 +271,14 @@ impl Wire {
             let Some(Reverse(flight)) = state.heap.pop() else { return };
             match flight.cargo {
                 InTransit::Datagram { from, to, bytes } => {
-                    let receiver = heard(&state.sockets, to, &self.guards);
+                    let receiver = heard(&state.sockets, to, &self.guards)
+                        .filter(|(node, _)| !self.has_dead_link(*node));
                     drop(state);
                     // No listener: a real host would send an ICMP error.
                     let heard = receiver.as_ref().map_or(("void", 0), |(node, _)| ("got", *node));
-                    self.trace.datagram(now, heard, from, to, &bytes);
+                    if !node::is_probe(&bytes) {
+                        self.trace.datagram(now, heard, from, to, &bytes);
+                    }
                     match receiver {
                         Some((_, Receiver::Queue(inbox))) => {
                             let mut inbox = lock(&inbox);
@@ -347,9 +353,16 @@ impl Wire {
         if life.is_over() {
             return;
         }
+        if node::is_probe(&bytes) {
+            // Probes between nodes are no traffic of calls, which the oracles judge and the faults of datagrams harm.
+            if !self.has_dead_link(life.node()) {
+                self.launch_datagram(from, to, bytes);
+            }
+            return;
+        }
         let now = self.clock.now();
-        if !self.guards.has(life.node(), from.ip()) {
-            // ENETUNREACH: the address is on no interface of this machine.
+        if !self.guards.has(life.node(), from.ip()) || self.has_dead_link(life.node()) {
+            // The address is on no interface of this machine (ENETUNREACH), or its link passes nothing.
             self.trace.datagram(now, ("unsent", life.node()), from, to, &bytes);
             self.effects.transmitted(now, to, &bytes, None);
             return;
@@ -391,6 +404,20 @@ impl Wire {
                 self.push(state, at + late, tie, cargo);
             }
         }
+    }
+
+    /// Sets whether the network of SIP and media passes a node's datagrams.
+    pub fn set_service_link(&self, node: u64, passes: bool) {
+        let mut dead = lock(&self.dead_links);
+        if passes {
+            dead.remove(&node);
+        } else {
+            dead.insert(node);
+        }
+    }
+
+    fn has_dead_link(&self, node: u64) -> bool {
+        lock(&self.dead_links).contains(&node)
     }
 
     /// The NAT before a socket gives it the next outside port.

@@ -60,6 +60,28 @@ pub(crate) struct NodeRow {
     zone: Option<String>,
     /// Its share of the homes, beside the weights of the others
     weight: Option<u32>,
+    /// What is wrong with it
+    pub(crate) problems: Vec<NodeProblem>,
+}
+
+/// Something that is wrong with a node.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct NodeProblem {
+    /// What it concerns, as the label `of` of the metric `banyan_health`
+    of: &'static str,
+    /// Whether the node can't carry calls because of it
+    pub(crate) stops_calls: bool,
+    pub(crate) message: String,
+}
+
+impl From<&node::Problem> for NodeProblem {
+    fn from(problem: &node::Problem) -> NodeProblem {
+        NodeProblem {
+            of: problem.aspect.name(),
+            stops_calls: problem.stops_calls,
+            message: problem.message.clone(),
+        }
+    }
 }
 
 /// All nodes.
@@ -273,6 +295,7 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
     ids.dedup();
     let newest = reports.values().map(|(report, _)| report.applied).max().unwrap_or(status.applied);
     let lights = leader_lights(status.leader, &reports);
+    let problems = node.problems();
     let row = |id: &NodeId| {
         let (it, load) = (known.get(id), node.load_of(*id));
         let member = status.members.iter().find(|member| member.node == *id);
@@ -323,6 +346,7 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
             cdrs_durable: it.map(|it| it.cdrs_durable),
             zone: it.and_then(|it| it.seat.zone.as_ref()).map(ToString::to_string),
             weight: it.map(|it| it.seat.weight.get()),
+            problems: problems.get(id).into_iter().flatten().map(NodeProblem::from).collect(),
         }
     };
     ids.iter().map(row).collect()

@@ -166,6 +166,10 @@ fn of_members(status: &Status) -> Vec<Alert> {
     }
     alerts.extend(status.warning.iter().map(|warning| alert("bad", "cluster", None, warning)));
     for node in &status.nodes {
+        for problem in &node.problems {
+            let level = if problem.stops_calls { "bad" } else { "note" };
+            alerts.push(alert(level, "node", node.name.as_deref(), &problem.message));
+        }
         let level = match node.state {
             "ready" => continue,
             "dead" | "silent" | "not ready" => "bad",

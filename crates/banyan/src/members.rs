@@ -56,6 +56,7 @@ fn status(client: &Client, format: Format) -> Result {
         Format::Table => {
             say(&headline(&status));
             say(&format!("\n{}", output::table(&nodes, COLUMNS)));
+            say_problems(&nodes);
             say(&format!("\n{}", kernel_path(&status)));
             if nodes.iter().any(is_seated) {
                 say(&format!("\n{}", output::table(&nodes, SEATS)));
@@ -76,6 +77,19 @@ fn status(client: &Client, format: Format) -> Result {
     }
     // Scripts ask this before they go on.
     if status.get("quorum").and_then(Value::as_bool) == Some(true) { Ok(()) } else { Err(Failure::Said(1)) }
+}
+
+/// Prints a line for each problem of these nodes.
+fn say_problems(nodes: &[Value]) {
+    let mut lines = String::new();
+    for node in nodes {
+        for problem in node["problems"].as_array().into_iter().flatten() {
+            lines += &format!("\nnode {}: {}", node["id"], problem["message"].as_str().unwrap_or_default());
+        }
+    }
+    if !lines.is_empty() {
+        say(&lines);
+    }
 }
 
 /// What the kernel of the node that was asked does for media.

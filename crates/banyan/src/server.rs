@@ -157,6 +157,13 @@ fn watch(node: &NodeHandle, file: &NodeFile) {
     if let Err(error) = node::world::machine::watch(node, &file.node.data_dir) {
         tracing::warn!(%error, "nobody looks at what the machine has left");
     }
+    let of_homes = places(file).into_values().filter_map(|place| match place {
+        Place::Interface(name) => Some(name),
+        Place::Hook(_) => None,
+    });
+    if let Err(error) = node::world::interfaces::watch(node, of_homes.collect()) {
+        tracing::warn!(%error, "the links of the network interfaces can't be watched");
+    }
     tell_collector(node);
     keep_traces(node, file);
 }

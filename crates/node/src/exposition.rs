@@ -35,6 +35,7 @@ impl Parts {
         self.write_cluster(&mut out);
         self.write_retention(&mut out);
         self.reporter.hooks.write_metrics(&mut out);
+        self.reporter.health.write_metrics(&mut out);
         out
     }
 

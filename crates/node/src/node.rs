@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use call::reject::Answer;
 use call::{CallId, Context, Input, NodeId};
-use cluster::Health;
+
 use env::BoxFuture;
 use machine::Rng;
 use machine::museum::planted;
@@ -92,6 +92,7 @@ impl Node {
             metrics,
             chance,
             readiness,
+            health: Arc::default(),
             time: Mutex::default(),
             refused,
             trace_buffer,
@@ -151,18 +152,21 @@ impl NodeHandle {
         if parts.site.readiness.is_drained() {
             return "the node is drained: `banyan node resume` lets it take calls again";
         }
-        match parts.site.cluster.cluster().health() {
-            Health::DiskFull => "the disk is full",
-            Health::DiskReadOnly => "the disk is read-only",
-            Health::DiskHangs => "the disk does not answer",
-            Health::CdrsPile => "too many call detail records wait to be written",
-            Health::Failed(_) => "the log has failed",
-            Health::Ready if !parts.site.cluster.may_send() => "no majority of the nodes can be reached",
-            Health::Ready => {
-                let lacking = parts.site.metrics.supplies.out().and_then(Full::lacks);
-                lacking.unwrap_or("the node starts")
-            }
+        if let Some(fault) = parts.site.cluster.log_fault() {
+            return fault;
         }
+        if !parts.site.cluster.may_send() {
+            return "no majority of the nodes can be reached";
+        }
+        if parts.site.health.is_disconnected() {
+            return "a network for SIP and media does not work: `banyan node status` says which";
+        }
+        parts.site.metrics.supplies.out().and_then(Full::lacks).unwrap_or("the node starts")
+    }
+
+    /// The problems of this node, and of each other node that has reported recently.
+    pub fn problems(&self) -> BTreeMap<NodeId, Vec<crate::Problem>> {
+        self.parts.reporter.health.problems()
     }
 
     /// This node's handle on the replicated state.
@@ -489,6 +493,9 @@ impl NodeHandle {
         spawn.spawn("tick", Box::pin(tick(self.parts.clone())));
         spawn.spawn("report", Box::pin(self.parts.reporter.clone().report()));
         spawn.spawn("housekeeping", Box::pin(housekeeping(self.parts.clone())));
+        spawn.spawn("evacuate", Box::pin(self.parts.keeper.clone().evacuate()));
+        let reporter = self.parts.reporter.clone();
+        spawn.spawn("reachability", Box::pin(async move { reporter.health.probe().await }));
         let streams = self.parts.transport.streams.clone();
         spawn.spawn("tcp sweep", Box::pin(async move { streams.sweep().await }));
     }
@@ -532,9 +539,7 @@ async fn housekeeping(parts: Arc<Parts>) {
         parts.transport.expire();
         parts.keeper.share_homes().await;
         if !parts.keeper.has_departed() {
-            let is_exhausted =
-                parts.site.metrics.supplies.out().is_some() || !parts.site.readiness.is_writable();
-            parts.site.cluster.cluster().set_exhausted(is_exhausted);
+            parts.site.report_impairment();
             parts.site.cluster.reclaim().await;
             parts.site.cluster.cluster().set_placement(&parts.site.config.seat);
         }

@@ -192,6 +192,32 @@ impl Ladder {
         });
     }
 
+    /// Kills all nodes, starts them again after `off`, and waits until they serve. Their clocks then show `skipped_ms` more
+    /// than has passed for the peers.
+    pub fn cut_power(&self, off: Duration, skipped_ms: i64) {
+        for node in 1..=3 {
+            self.kill(node);
+            self.shift_clock(node, skipped_ms);
+        }
+        self.wait(off);
+        let starting = [1, 2, 3].map(|node| {
+            self.with(|stage| stage.members.start(&mut stage.world, node)).expect("the node is down")
+        });
+        let started = self.runtime.block_on(futures::future::join_all(starting));
+        for (node, handle) in (1..=3).zip(started) {
+            self.with(|stage| {
+                let life = stage.members.life(node).map_or(0, |life| life.number());
+                stage.members.started(node, life, handle.expect("its disk is whole"));
+            });
+        }
+        self.wait(Duration::from_secs(3));
+    }
+
+    /// Sets whether the network of SIP and media passes a node's datagrams. The links between nodes are not affected.
+    pub fn set_service_link(&self, node: u64, passes: bool) {
+        self.with(|stage| stage.world.wire.set_service_link(node, passes));
+    }
+
     /// Starts a killed node again, as a program that supports this version of the stored format.
     pub fn restart_with_version(&self, node: u64, supports: u32) {
         self.with(|stage| stage.members.set_program(node, supports));

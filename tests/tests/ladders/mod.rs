@@ -7,6 +7,7 @@ mod carrier_registration;
 mod clocks;
 mod connections;
 mod contact_centre;
+mod dead_link;
 mod dialling;
 mod dns;
 mod emergency_callbacks;

@@ -493,6 +493,17 @@ pub static PLANTS: &[Plant] = &[
         "a voter refuses links from a leader that its log does not know",
         "healing",
     ),
+    plant(
+        "successor-uses-its-clock",
+        "a call that is taken over is timed by its new node's wall clock",
+        "I-50",
+    ),
+    plant("own-clock-dates", "a node dates calls by its own clock against the majority", "I-77")
+        .by_test("a_node_with_a_wrong_clock_dates_calls_by_the_majority"),
+    plant("outage-not-counted", "the windows of limits stand still while all nodes are off", "I-78")
+        .by_test("the_windows_of_limits_count_an_outage"),
+    plant("link-blamed-without-witness", "all nodes become unready when probes between them fail", "I-79")
+        .by_test("a_home_stays_when_no_node_is_better_off"),
     plant("call-leaks-memory", "each call leaks 2 KiB", "memory is bounded")
         .by_test("t60_after_a_long_load_everything_is_where_it_was"),
     // Mistakes of the simulation itself, which would show as false alarms.

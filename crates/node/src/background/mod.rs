@@ -4,5 +4,6 @@
 
 pub mod archive;
 pub mod collector;
+pub mod interfaces;
 pub mod machine;
 pub mod records;

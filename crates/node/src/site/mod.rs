@@ -3,6 +3,7 @@
 
 pub(crate) mod chance;
 pub(crate) mod config;
+pub(crate) mod health;
 pub(crate) mod home;
 pub(crate) mod home_ports;
 pub(crate) mod kept;
@@ -28,8 +29,10 @@ use crate::observe::call_watch::CallWatch;
 use crate::observe::ended_calls::EndedCalls;
 use crate::observe::metrics::Metrics;
 use crate::observe::refused_sources::RefusedSources;
+use crate::observe::supply::{Level, SystemResource};
 use crate::observe::trace_buffer::TraceBuffer;
 use crate::site::chance::Chance;
+use crate::site::health::{Aspect, Health, Problem};
 use crate::site::readiness::Readiness;
 use crate::site::replica::Replica;
 use crate::site::time::{Majority, Readings, Timekeeper};
@@ -45,6 +48,7 @@ pub(crate) struct Site {
     pub(crate) metrics: Metrics,
     pub(crate) chance: Chance,
     pub(crate) readiness: Readiness,
+    pub(crate) health: Arc<Health>,
     pub(crate) time: Mutex<Timekeeper>,
     /// The rejected sources.
     pub(crate) refused: Mutex<RefusedSources>,
@@ -79,6 +83,22 @@ impl Site {
         if let Some(report) = self.with_time(|keeper, readings| keeper.update(readings, majority, leads)) {
             cluster.report_calendar(report);
         }
+        let offset_ms = self.clock_offset_ms();
+        let problem = (offset_ms.unsigned_abs() > time::AGREEMENT_MS).then(|| {
+            let seconds = (offset_ms.unsigned_abs() + 500) / 1_000;
+            let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
+            let message = format!(
+                "the clock is {seconds} s {direction} the majority of the nodes: check its time server"
+            );
+            Problem { aspect: Aspect::Clock, stops_calls: false, message }
+        });
+        self.health.set(self.now(), Aspect::Clock, Vec::from_iter(problem));
+    }
+
+    /// How far this node's wall clock is ahead of the majority.
+    pub(crate) fn clock_offset_ms(&self) -> i64 {
+        let majority = lock(&self.time).majority_at(self.now());
+        majority.map_or(0, |majority| self.world.clock.wall().0.saturating_sub(majority.0))
     }
 
     fn with_time<T>(&self, act: impl FnOnce(&mut Timekeeper, Readings<'_>) -> T) -> T {
@@ -89,9 +109,53 @@ impl Site {
         })
     }
 
-    /// Whether new calls are accepted.
+    /// Whether the node can carry new calls.
     pub(crate) fn is_ready(&self) -> bool {
-        self.readiness.takes_calls() && self.metrics.supplies.out().is_none() && self.cluster.may_send()
+        self.readiness.takes_calls() && !self.is_impaired() && self.cluster.may_send()
+    }
+
+    /// Whether one of its problems stops calls.
+    pub(crate) fn is_impaired(&self) -> bool {
+        self.health.is_disconnected()
+            || self.metrics.supplies.out().is_some()
+            || !self.readiness.is_writable()
+    }
+
+    /// All that is wrong with this node.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let mut problems = self.health.problems();
+        if let Some(fault) = self.cluster.log_fault() {
+            problems.push(Problem { aspect: Aspect::Disk, stops_calls: true, message: fault.to_owned() });
+        }
+        for (resource, aspect, message) in [
+            (
+                SystemResource::Disk,
+                Aspect::Disk,
+                "the disk is nearly full: free space, or set [records] max_gib",
+            ),
+            (
+                SystemResource::Files,
+                Aspect::Files,
+                "the process is near its open file limit: raise LimitNOFILE",
+            ),
+            (SystemResource::Memory, Aspect::Memory, "little memory is left: add some, or raise the limit"),
+        ] {
+            let level = self.metrics.supplies.level(resource);
+            if level != Level::Good {
+                problems.push(Problem {
+                    aspect,
+                    stops_calls: level == Level::Out,
+                    message: message.to_owned(),
+                });
+            }
+        }
+        problems
+    }
+
+    /// Tells the cluster whether this node's floating homes should go to other nodes.
+    pub(crate) fn report_impairment(&self) {
+        let is_held_down = self.health.is_held_down(self.now()) && !self.cluster.is_needed_for_homes();
+        self.cluster.cluster().set_exhausted(self.is_impaired() || is_held_down);
     }
 
     /// Stops accepting calls, because another process runs as this node or the node has been removed.

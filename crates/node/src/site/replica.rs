@@ -312,6 +312,27 @@ impl Replica {
         })
     }
 
+    /// Whether this node holds a floating home, or the holder of one can't carry calls.
+    pub(crate) fn is_needed_for_homes(&self) -> bool {
+        self.cluster.read(|state| {
+            let mut holders = state.homes().filter_map(|(_, home)| home.floating().and(home.holder));
+            holders
+                .any(|holder| holder == self.node() || state.node(holder).is_some_and(|node| node.exhausted))
+        })
+    }
+
+    /// Why the log takes no commands, if it takes none.
+    pub(crate) fn log_fault(&self) -> Option<&'static str> {
+        match self.cluster.health() {
+            Health::Ready => None,
+            Health::DiskFull => Some("the disk is full"),
+            Health::DiskReadOnly => Some("the disk is read-only"),
+            Health::DiskHangs => Some("the disk does not answer"),
+            Health::CdrsPile => Some("too many call detail records wait to be written"),
+            Health::Failed(_) => Some("the log has failed"),
+        }
+    }
+
     /// Whether commands are being committed.
     pub(crate) fn is_writable(&self) -> bool {
         matches!(self.cluster.health(), Health::Ready) && !self.cluster.proposer().is_fenced()

@@ -53,7 +53,8 @@ impl Timekeeper {
         }
     }
 
-    fn majority_at(&self, now: Instant) -> Option<WallTime> {
+    /// The time of the majority, if there are other nodes and it was ever known.
+    pub(super) fn majority_at(&self, now: Instant) -> Option<WallTime> {
         self.majority.map(|(wall, at)| later(wall, now.since(at)))
     }
 
@@ -154,7 +155,7 @@ pub(crate) fn later(wall: WallTime, by: Duration) -> WallTime {
 }
 
 /// Two clocks agree if they differ by at most this.
-const AGREEMENT_MS: u64 = 2_000;
+pub(super) const AGREEMENT_MS: u64 = 2_000;
 /// The time for which the majority must show another time before calendar time steps.
 const STEP_AFTER: Duration = Duration::from_secs(2);
 /// The error of the replicated calendar at which the leader corrects it.

@@ -21,6 +21,7 @@ use crate::site::Site;
 use crate::site::networks::Published;
 use crate::status::addresses::{self, ADDRESSES};
 use crate::status::clocks::Clocks;
+use crate::status::health::{HEALTH, HealthReports};
 use crate::status::hooks::{HOOKS, Hooks};
 use crate::status::traces::{SOUND, TRACE, TRACED, Traces};
 use crate::takeover::home_keeper::HomeKeeper;
@@ -89,6 +90,7 @@ pub(crate) struct Reporter {
     reports: Mutex<NodeReports>,
     pub(crate) traces: Arc<Traces>,
     pub(crate) hooks: Hooks,
+    pub(crate) health: HealthReports,
 }
 
 impl Reporter {
@@ -96,7 +98,8 @@ impl Reporter {
     pub(crate) fn new(site: Arc<Site>, calls: Arc<Dispatcher>, keeper: Arc<HomeKeeper>) -> Reporter {
         let traces = Arc::new(Traces::new(site.clone()));
         let hooks = Hooks::new(site.clone());
-        Reporter { site, calls, keeper, reports: Mutex::default(), traces, hooks }
+        let health = HealthReports::new(site.clone());
+        Reporter { site, calls, keeper, reports: Mutex::default(), traces, hooks, health }
     }
 
     /// Sends the report periodically. Never returns.
@@ -107,7 +110,7 @@ impl Reporter {
         loop {
             let now = self.site.now();
             let report = self.own_report(now.since(began));
-            let frames = [Some(write(&report)), self.hooks.frame()];
+            let frames = [Some(write(&report)), self.hooks.frame(), self.health.frame()];
             let own = self.site.cluster.node();
             lock(&self.reports).heard.insert(own, (report, now));
             let others = self.site.cluster.read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
@@ -256,6 +259,7 @@ impl Reporter {
                 drop(lock(&self.reports).addresses.insert(from, addresses::read(rest)))
             }
             Some((&DEPART, _)) => self.keeper.depart(),
+            Some((&HEALTH, rest)) => self.health.receive(from, rest),
             Some((&HOOKS, rest)) => self.hooks.receive(from, rest),
             Some((&what @ (TRACE | SOUND), rest)) => {
                 let Some(answer) = self.traces.question(what, rest) else { return };

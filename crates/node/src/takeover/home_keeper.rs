@@ -168,12 +168,24 @@ impl HomeKeeper {
         moved
     }
 
+    /// Gives the floating homes away as soon as a network fails, since their calls are silent meanwhile. Never returns.
+    pub(crate) async fn evacuate(self: Arc<HomeKeeper>) {
+        loop {
+            self.site.health.disconnected.notified().await;
+            if self.has_departed() {
+                continue;
+            }
+            self.site.report_impairment();
+            self.site.cluster.barrier().await;
+            while self.share_homes().await {}
+        }
+    }
+
     /// Whether the move of a floating home waits for calls that ring on its connections.
     pub(crate) fn waits_for_ringing(&self, id: HomeId) -> bool {
-        let is_exhausted = self.site.metrics.supplies.out().is_some() || !self.site.readiness.is_writable();
         let Some(home) = self.homes.get(id) else { return false };
         // A node that refuses new calls must not keep the address.
-        if is_exhausted
+        if self.site.is_impaired()
             || self.site.readiness.is_draining()
             || self.site.now() >= self.limit_ringing_wait(RINGING_MAX)
         {
@@ -217,7 +229,7 @@ impl HomeKeeper {
         }
         let Some(home) = self.homes.get(id) else { return };
         let deadline = self.site.now() + OPEN_ENDS_MAX;
-        while home.has_open_ends() && self.site.now() < deadline {
+        while home.has_open_ends() && self.site.now() < deadline && !self.site.health.is_disconnected() {
             if planted("abandoned-callee-left") {
                 break;
             }
@@ -459,7 +471,7 @@ impl HomeKeeper {
         home.stop_receiving();
         let left = self.calls.leave(home.clone());
         self.transport.leave(&home);
-        if release == Release::Planned {
+        if release == Release::Planned && !self.site.health.is_disconnected() {
             self.transport.connections_closed(&home).await;
         }
         if home.lingers() {

@@ -16,7 +16,7 @@ use env::{Addresses, Clock, Disk, Entropy, Frames, Network, Relay, Spawn};
 
 use crate::{Documents, Resolve, SystemClock};
 
-pub use crate::background::{archive, collector, machine, records};
+pub use crate::background::{archive, collector, interfaces, machine, records};
 pub(crate) use behind::free_behind_calls;
 pub use behind::step_behind_calls;
 pub use network::SystemNetwork;

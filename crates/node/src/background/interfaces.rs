@@ -1,0 +1,204 @@
+//! Watches the links and addresses of the network interfaces for SIP and media: rtnetlink(7).
+//!
+//! The kernel may delay its notice of a lost link by a second, so links are polled. That is done on a thread, because a
+//! request waits for every other change of the network configuration.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use syscall::netlink::{DUMP, Netlink, attribute, attributes};
+
+use crate::NodeHandle;
+use crate::site::health::{Aspect, Problem};
+
+/// Starts to watch the interfaces of the node's own addresses, and those named for its floating homes, for as long as the
+/// node exists.
+///
+/// # Errors
+/// The system gives no netlink socket or no thread.
+pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
+    let own = node.config().own_home().map(|home| home.interfaces).unwrap_or_default();
+    let addresses = own.iter().flat_map(|interface| [interface.bound, interface.media]);
+    let addresses: BTreeSet<IpAddr> =
+        addresses.filter(|address| !address.is_unspecified() && !address.is_loopback()).collect();
+    if addresses.is_empty() && of_homes.is_empty() {
+        return Ok(());
+    }
+    let mut watch = Watch { netlink: Netlink::route()?, of_homes, addresses, places: BTreeMap::new() };
+    // The thread must not keep the node alive: its last owner waits for its pending disk writes.
+    let health = Arc::downgrade(&node.parts.site.health);
+    let clock = node.parts.site.world.clock.clone();
+    let work = move || {
+        let mut failed_polls = 0_u32;
+        for poll in (0..POLLS_PER_ADDRESS_CHECK).cycle() {
+            let Some(health) = health.upgrade() else { return };
+            // A request that fails says nothing about the interfaces.
+            if let Ok(faults) = watch.faults(poll == 0) {
+                failed_polls = if faults.is_empty() { 0 } else { failed_polls.saturating_add(1) };
+                if faults.is_empty() || failed_polls >= FAILED_POLLS_MIN {
+                    let problem = |message| Problem { aspect: Aspect::Interface, stops_calls: true, message };
+                    health.set(clock.now(), Aspect::Interface, faults.into_iter().map(problem).collect());
+                }
+            }
+            thread::sleep(POLL_EVERY);
+        }
+    };
+    thread::Builder::new().name("banyan-links".to_owned()).spawn(work).map(drop)
+}
+
+struct Watch {
+    netlink: Netlink,
+    of_homes: BTreeSet<String>,
+    addresses: BTreeSet<IpAddr>,
+    /// The index of each address's interface; `None` if it has left it. An address that was never on one is not judged,
+    /// since a local route serves as well.
+    places: BTreeMap<IpAddr, Option<u32>>,
+}
+
+/// The state of an interface.
+#[derive(Debug, PartialEq, Eq)]
+struct Link {
+    name: String,
+    is_enabled: bool,
+    has_carrier: bool,
+}
+
+impl Watch {
+    /// What is wrong, in words.
+    fn faults(&mut self, checks_addresses: bool) -> io::Result<BTreeSet<String>> {
+        // A list that the kernel changes while it is read may lack an address, so a loss is checked again at once.
+        if checks_addresses || self.places.values().any(Option::is_none) {
+            self.find_addresses()?;
+        }
+        let mut faults = BTreeSet::new();
+        for name in &self.of_homes {
+            match link(&mut self.netlink, 0, Some(name))? {
+                Some(link) => faults.extend(link.fault()),
+                None => _ = faults.insert(format!("the interface {name} does not exist")),
+            }
+        }
+        for (address, index) in &self.places {
+            let found = match index {
+                Some(index) => link(&mut self.netlink, *index, None)?,
+                None => None,
+            };
+            match found {
+                Some(link) => faults.extend(link.fault()),
+                None => _ = faults.insert(format!("the address {address} is on no interface: add it again")),
+            }
+        }
+        Ok(faults)
+    }
+
+    fn find_addresses(&mut self) -> io::Result<()> {
+        let answers = self.netlink.ask(RTM_GETADDR, DUMP, &[0; ADDRESS_HEAD])?;
+        self.places.values_mut().for_each(|index| *index = None);
+        for (address, index) in answers.iter().filter_map(|answer| read_address(answer)) {
+            if self.addresses.contains(&address) {
+                self.places.insert(address, Some(index));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Link {
+    fn fault(&self) -> Option<String> {
+        let name = &self.name;
+        if !self.is_enabled {
+            Some(format!("the interface {name} is down: `ip link set {name} up`"))
+        } else if !self.has_carrier {
+            Some(format!("the interface {name} has no link: check its cable and its switch port"))
+        } else {
+            None
+        }
+    }
+}
+
+/// The interface with this name, or else with this index. `None` if there is none.
+fn link(netlink: &mut Netlink, index: u32, name: Option<&str>) -> io::Result<Option<Link>> {
+    let mut request = [[0; 4], index.to_ne_bytes(), [0; 4], [0; 4]].concat();
+    if let Some(name) = name {
+        attribute(&mut request, IFLA_IFNAME, &[name.as_bytes(), b"\0"].concat());
+    }
+    attribute(&mut request, IFLA_EXT_MASK, &RTEXT_FILTER_SKIP_STATS.to_ne_bytes());
+    match netlink.ask(RTM_GETLINK, 0, &request) {
+        Ok(answers) => {
+            let link = answers.first().and_then(|answer| read_link(answer));
+            link.map(Some).ok_or_else(|| io::ErrorKind::InvalidData.into())
+        }
+        Err(error) if rustix::io::Errno::from_io_error(&error) == Some(rustix::io::Errno::NODEV) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Reads an ifinfomsg and its attributes.
+fn read_link(answer: &[u8]) -> Option<Link> {
+    let flags = u32::from_ne_bytes(*answer.get(8..)?.first_chunk()?);
+    let find = |wanted: u16| {
+        attributes(answer.get(LINK_HEAD..)?).find(|(kind, _)| *kind == wanted).map(|(_, value)| value)
+    };
+    let name = String::from_utf8_lossy(find(IFLA_IFNAME)?).trim_end_matches('\0').to_owned();
+    // IFF_RUNNING follows the carrier only with that notice.
+    let has_carrier = find(IFLA_CARRIER).map_or(flags & IFF_RUNNING != 0, |carrier| carrier != [0]);
+    Some(Link { name, is_enabled: flags & IFF_UP != 0, has_carrier })
+}
+
+/// Reads an ifaddrmsg and its attributes: the address, and the index of its interface.
+fn read_address(answer: &[u8]) -> Option<(IpAddr, u32)> {
+    let index = u32::from_ne_bytes(*answer.get(4..)?.first_chunk()?);
+    let find = |wanted: u16| {
+        attributes(answer.get(ADDRESS_HEAD..)?).find(|(kind, _)| *kind == wanted).map(|(_, value)| value)
+    };
+    // On a point-to-point link, IFA_ADDRESS is that of the other end.
+    let octets = find(IFA_LOCAL).or_else(|| find(IFA_ADDRESS))?;
+    let address = <[u8; 4]>::try_from(octets)
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from));
+    Some((address.ok()?, index))
+}
+
+const POLL_EVERY: Duration = Duration::from_millis(100);
+/// A link that is back within 200 ms moves no home.
+const FAILED_POLLS_MIN: u32 = 3;
+const POLLS_PER_ADDRESS_CHECK: u32 = 5;
+
+const LINK_HEAD: usize = 16;
+const ADDRESS_HEAD: usize = 8;
+const RTM_GETLINK: u16 = 18;
+const RTM_GETADDR: u16 = 22;
+const IFLA_IFNAME: u16 = 3;
+const IFLA_EXT_MASK: u16 = 29;
+const IFLA_CARRIER: u16 = 33;
+const RTEXT_FILTER_SKIP_STATS: u32 = 1 << 3;
+const IFA_ADDRESS: u16 = 1;
+const IFA_LOCAL: u16 = 2;
+const IFF_UP: u32 = 0x1;
+const IFF_RUNNING: u32 = 0x40;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_loopback_interface_is_good_and_what_is_missing_is_named() {
+        let [present, never, lost] =
+            ["127.0.0.1", "192.0.2.77", "192.0.2.78"].map(|text| text.parse().unwrap());
+        let mut watch = Watch {
+            netlink: Netlink::route().unwrap(),
+            of_homes: ["lo".to_owned(), "no-such-one".to_owned()].into(),
+            addresses: [present, never, lost].into(),
+            places: [(lost, Some(1))].into(),
+        };
+        let expected = [
+            "the address 192.0.2.78 is on no interface: add it again",
+            "the interface no-such-one does not exist",
+        ];
+        assert_eq!(Vec::from_iter(watch.faults(true).unwrap()), expected);
+        assert_eq!(watch.places, [(present, Some(1)), (lost, None)].into());
+    }
+}

@@ -1,0 +1,160 @@
+//! The health of a node. Placement, readiness, the status, metrics and alerts all read this one list of problems.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use machine::Instant;
+use tokio::sync::Notify;
+
+use crate::lock;
+
+/// Something that is wrong with a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// What it concerns.
+    pub aspect: Aspect,
+    /// Whether the node can't carry calls. It is then not ready, and its floating homes move. Other problems only alert.
+    pub stops_calls: bool,
+    /// What is wrong, and what to do.
+    pub message: String,
+}
+
+/// What a problem concerns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Aspect {
+    /// The link or the address of a network interface.
+    Interface,
+    /// Whether other nodes can be reached from an address for SIP and media.
+    Reachability,
+    /// The data directory.
+    Disk,
+    /// File descriptors.
+    Files,
+    /// Memory.
+    Memory,
+    /// The wall clock.
+    Clock,
+}
+
+impl Aspect {
+    /// All of them.
+    pub const ALL: [Aspect; 6] =
+        [Aspect::Interface, Aspect::Reachability, Aspect::Disk, Aspect::Files, Aspect::Memory, Aspect::Clock];
+
+    /// Its name in metrics and in the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Aspect::Interface => "interface",
+            Aspect::Reachability => "reachability",
+            Aspect::Disk => "disk",
+            Aspect::Files => "files",
+            Aspect::Memory => "memory",
+            Aspect::Clock => "clock",
+        }
+    }
+}
+
+/// The problems that checks have found. Those of the disk, of files and of memory are read where they are measured.
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    found: Mutex<BTreeMap<Aspect, Vec<Problem>>>,
+    /// Whether one of them stops calls.
+    is_disconnected: AtomicBool,
+    /// Notified when that becomes true.
+    pub(crate) disconnected: Notify,
+    hold_down: Mutex<HoldDown>,
+}
+
+impl Health {
+    /// Replaces the problems of one aspect, and logs a change.
+    pub(crate) fn set(&self, now: Instant, aspect: Aspect, problems: Vec<Problem>) {
+        let mut found = lock(&self.found);
+        let known = found.entry(aspect).or_default();
+        // A message may have a number that changes all the time.
+        let levels =
+            |problems: &[Problem]| problems.iter().map(|problem| problem.stops_calls).collect::<Vec<_>>();
+        if levels(known) != levels(&problems) {
+            log(aspect, &problems);
+        }
+        *known = problems;
+        let is_disconnected = found.values().flatten().any(|problem| problem.stops_calls);
+        lock(&self.hold_down).update(now, is_disconnected);
+        if !self.is_disconnected.swap(is_disconnected, Ordering::Relaxed) && is_disconnected {
+            self.disconnected.notify_one();
+        }
+    }
+
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        lock(&self.found).values().flatten().cloned().collect()
+    }
+
+    /// Whether a network for SIP and media does not work.
+    pub(crate) fn is_disconnected(&self) -> bool {
+        self.is_disconnected.load(Ordering::Relaxed)
+    }
+
+    /// Whether that was so too recently for homes to return.
+    pub(crate) fn is_held_down(&self, now: Instant) -> bool {
+        now < lock(&self.hold_down).until
+    }
+}
+
+fn log(aspect: Aspect, problems: &[Problem]) {
+    if problems.is_empty() {
+        tracing::info!(of = aspect.name(), "a problem of this node is over");
+    }
+    for Problem { stops_calls, message, .. } in problems {
+        if *stops_calls {
+            tracing::error!("this node can't carry calls: {message}");
+        } else {
+            tracing::warn!("{message}");
+        }
+    }
+}
+
+/// The time after a failure in which a node takes no homes. It doubles with each failure that follows soon.
+#[derive(Debug, Default)]
+struct HoldDown {
+    is_failing: bool,
+    length: Duration,
+    until: Instant,
+}
+
+impl HoldDown {
+    fn update(&mut self, now: Instant, is_failing: bool) {
+        if is_failing && !self.is_failing {
+            let doubled = if now < self.until + STABLE { self.length * 2 } else { Duration::ZERO };
+            self.length = doubled.clamp(HOLD_DOWN_MIN, HOLD_DOWN_MAX);
+        }
+        if is_failing || self.is_failing {
+            self.until = now + self.length;
+        }
+        self.is_failing = is_failing;
+    }
+}
+
+const HOLD_DOWN_MIN: Duration = Duration::from_secs(30);
+const HOLD_DOWN_MAX: Duration = Duration::from_secs(16 * 60);
+/// After this time without a failure or a hold-down, earlier failures are forgotten.
+const STABLE: Duration = Duration::from_secs(30 * 60);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hold_down_doubles_up_to_its_maximum_and_begins_again_after_a_stable_time() {
+        let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
+        let mut hold_down = HoldDown::default();
+        let mut held_s = |fails_s| {
+            hold_down.update(at(fails_s), true);
+            hold_down.update(at(fails_s + 5), false);
+            hold_down.update(at(fails_s + 6), false);
+            hold_down.until.since(at(fails_s + 5)).as_secs()
+        };
+        assert_eq!([10, 20, 30, 40, 50, 60, 70].map(&mut held_s), [30, 60, 120, 240, 480, 960, 960]);
+        assert_eq!(held_s(75 + 960 + 1_800), 30);
+    }
+}
