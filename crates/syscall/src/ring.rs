@@ -96,8 +96,8 @@ impl Ring {
     /// The sockets and buffers of the requests are valid until this returns.
     unsafe fn run(&mut self) {
         for batch in self.requests.chunks_mut(ENTRIES as usize) {
-            batch.iter_mut().for_each(Request::link);
-            if let Some(uring) = self.uring.as_mut().filter(|_| batch.len() > 1)
+            if batch.len() > 1
+                && let Some(uring) = &mut self.uring
                 // SAFETY: the caller's promise; the requests don't move while they are borrowed.
                 && unsafe { submit(uring, batch) }.is_err()
             {
@@ -115,31 +115,37 @@ impl Ring {
 /// Runs a batch. After an error, the requests without a result have not been started and are still in the queue.
 ///
 /// # Safety
-/// The requests are linked, and their sockets and buffers are valid until this returns.
+/// The sockets and buffers of the requests are valid until this returns.
 unsafe fn submit(uring: &mut IoUring, batch: &mut [Request]) -> io::Result<()> {
+    let mut open = batch.len();
     let mut queue = uring.submission();
     for (index, request) in batch.iter_mut().enumerate() {
         // SAFETY: the loop below ends only when the kernel has finished every request that it has started.
         unsafe { queue.push(&request.entry().user_data(index as u64)) }.map_err(io::Error::other)?;
     }
     drop(queue);
-    let mut open = batch.len();
-    while open > 0 {
+    // The kernel has pointers into the requests now, and any borrow of `batch` would invalidate them.
+    let mut results = [None; ENTRIES as usize];
+    let mut failure = None;
+    while open > 0 && failure.is_none() {
         let outcome = uring.submit_and_wait(open);
         for completion in uring.completion() {
-            if let Some(request) = batch.get_mut(completion.user_data() as usize) {
-                request.result = Some(completion.result());
+            if let Some(result) = results.get_mut(completion.user_data() as usize) {
+                *result = Some(completion.result());
                 open -= 1;
             }
         }
-        match outcome {
-            Err(error) if error.kind() != io::ErrorKind::Interrupted && uring.submission().len() == open => {
-                return Err(error);
-            }
-            _ => {}
+        if let Err(error) = outcome
+            && error.kind() != io::ErrorKind::Interrupted
+            && uring.submission().len() == open
+        {
+            failure = Some(error);
         }
     }
-    Ok(())
+    for (request, result) in batch.iter_mut().zip(results) {
+        request.result = result;
+    }
+    failure.map_or(Ok(()), Err)
 }
 
 #[derive(Clone, Copy)]
@@ -175,10 +181,11 @@ impl Request {
         Request { operation, socket: socket.as_raw_fd(), address, buffer, header, result: None }
     }
 
-    /// Points the header at the request's other fields. That holds until the request moves.
-    fn link(&mut self) {
+    /// The header, pointed at the request's other fields. All three pointers are valid until the request is next used.
+    fn linked_header(&mut self) -> *mut libc::msghdr {
         self.header.msg_name = (&raw mut self.address).cast();
         self.header.msg_iov = &raw mut self.buffer;
+        &raw mut self.header
     }
 
     fn entry(&mut self) -> squeue::Entry {
@@ -188,10 +195,10 @@ impl Request {
             Operation::Recv => opcode::Recv::new(socket, bytes, length).flags(RECEIVE).build(),
             Operation::Send => opcode::Send::new(socket, bytes, length).flags(SEND).build(),
             Operation::RecvMsg => {
-                opcode::RecvMsg::new(socket, &raw mut self.header).flags(RECEIVE as u32).build()
+                opcode::RecvMsg::new(socket, self.linked_header()).flags(RECEIVE as u32).build()
             }
             Operation::SendMsg => {
-                opcode::SendMsg::new(socket, &raw const self.header).flags(SEND as u32).build()
+                opcode::SendMsg::new(socket, self.linked_header()).flags(SEND as u32).build()
             }
         }
     }
@@ -199,7 +206,7 @@ impl Request {
     /// Runs the request as a system call of its own.
     ///
     /// # Safety
-    /// The request is linked, and its socket and buffer are valid.
+    /// The request's socket and buffer are valid.
     unsafe fn call(&mut self) -> i32 {
         let (socket, libc::iovec { iov_base, iov_len }) = (self.socket, self.buffer);
         // SAFETY: the caller's promise; the kernel stays within the lengths that it is given.
@@ -207,8 +214,8 @@ impl Request {
             match self.operation {
                 Operation::Recv => libc::recv(socket, iov_base, iov_len, RECEIVE),
                 Operation::Send => libc::send(socket, iov_base, iov_len, SEND),
-                Operation::RecvMsg => libc::recvmsg(socket, &raw mut self.header, RECEIVE),
-                Operation::SendMsg => libc::sendmsg(socket, &raw const self.header, SEND),
+                Operation::RecvMsg => libc::recvmsg(socket, self.linked_header(), RECEIVE),
+                Operation::SendMsg => libc::sendmsg(socket, self.linked_header(), SEND),
             }
         };
         match i32::try_from(length) {

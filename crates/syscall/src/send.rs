@@ -80,12 +80,9 @@ impl<'a> Sender<'a> {
     fn flush(&mut self) {
         let count = std::mem::take(&mut self.filled);
         let mut headers = [const { MaybeUninit::<libc::mmsghdr>::uninit() }; CHUNK];
-        for (i, header) in headers.iter_mut().enumerate().take(count) {
-            let (Some(address), Some(iovec), Some(length)) =
-                (self.addresses.get_mut(i), self.iovecs.get_mut(i), self.lengths.get(i))
-            else {
-                return;
-            };
+        // Each array is borrowed once: another borrow would invalidate the pointers to its earlier elements.
+        let datagrams = self.addresses.iter_mut().zip(&mut self.iovecs).zip(&self.lengths);
+        for (header, ((address, iovec), length)) in headers.iter_mut().zip(datagrams).take(count) {
             // SAFETY: `mmsghdr` is integers and pointers, for which all-zero bytes are a valid value.
             let header = header.write(unsafe { std::mem::zeroed() });
             header.msg_hdr.msg_name = address.as_mut_ptr().cast();
