@@ -22,7 +22,7 @@ pub fn with_kernel(relay: SocketRelay, file: &NodeFile, config: &NodeConfig) -> 
             Err("media.kernel = \"auto\" does not attach to loopback".to_owned())
         }
         _ if config.sound.is_some() => Err("trace.sound_bytes needs every packet".to_owned()),
-        _ => Forwarder::load(id, mode == KernelPath::On),
+        _ => Forwarder::load(id, mode == KernelPath::On, file.media.dscp.traffic_class()),
     };
     if forwarder.is_err() {
         Forwarder::remove_filters(id);

@@ -568,6 +568,7 @@ pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfi
         .map_err(|error| Failure::No(format!("cannot start the media relay: {error}")))?;
     let floating: BTreeSet<IpAddr> = places(file).into_keys().collect();
     let relay = relay.with_floating(floating.clone()).with_prompts(file.prompts());
+    let relay = relay.with_traffic_class(file.media.dscp.traffic_class());
     let (authorities, allowed) = (crate::tls::system(), &file.media.tenant_networks);
     let services = attachments::Services::start(
         &authorities,
@@ -582,7 +583,8 @@ pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfi
         None => Arc::new(relay),
     };
     let mut world = World::system(clock, Arc::new(disk), relay);
-    world.network = Arc::new(SystemNetwork::with_floating(floating));
+    let network = SystemNetwork::with_floating(floating).with_traffic_class(file.sip.dscp.traffic_class());
+    world.network = Arc::new(network);
     world.resolve = Arc::new(SystemResolve::by(file.sip.dns.clone()));
     let hosts = file.sip.stir.as_ref().map(|stir| stir.hosts.clone()).unwrap_or_default();
     world.documents = Some(Arc::new(Web::new(&authorities, hosts).with_tenant_networks(allowed.clone())));

@@ -16,6 +16,7 @@ mod cluster;
 mod conflicts;
 mod consistent;
 mod declared;
+mod dscp;
 mod emergency;
 mod fallout;
 mod field;
@@ -60,6 +61,7 @@ mod writer;
 use trunk::{Kind, Resource};
 
 pub use conflicts::{conflicts, stale_caller_ids};
+pub use dscp::Dscp;
 pub use emergency::emergency_problem;
 pub use form::{FormField, form};
 pub use load::{Notation, Passwords, ReadEnv, ReadFile};

@@ -9,6 +9,7 @@ use ipnet::IpNet;
 use trunk::settings::PortRange;
 use trunk::{Host, Name, Transport, Word};
 
+use crate::dscp::Dscp;
 use crate::interface::{Advertised, Interface};
 use crate::overload::OverloadSection;
 use crate::rules;
@@ -79,6 +80,8 @@ pub struct SipSection {
     pub unknown_sources: UnknownSources,
     /// Name servers; empty: the system's.
     pub dns: Vec<SocketAddr>,
+    /// The mark of sent SIP packets.
+    pub dscp: Dscp,
     /// `[sip.tls]`.
     pub tls: Option<TlsSection>,
     /// `[sip.stir]`; absent: signatures of incoming calls are not checked.
@@ -178,6 +181,8 @@ pub struct MediaSection {
     pub transcoded_calls: u32,
     /// Whether the kernel forwards plain RTP.
     pub kernel: KernelPath,
+    /// The mark of sent media packets.
+    pub dscp: Dscp,
     /// The private networks that tenants' bots, look-ups and recorders may be in.
     pub tenant_networks: Vec<IpNet>,
 }
@@ -388,6 +393,7 @@ impl NodeFile {
                 domain: "localhost".to_owned(),
                 unknown_sources: UnknownSources::Drop,
                 dns: Vec::new(),
+                dscp: Dscp::CS3,
                 tls: None,
                 stir: None,
             },
@@ -398,6 +404,7 @@ impl NodeFile {
                 prompts: None,
                 transcoded_calls: 0,
                 kernel: KernelPath::Auto,
+                dscp: Dscp::EF,
                 tenant_networks: Vec::new(),
             },
             cluster: None,
@@ -449,6 +456,7 @@ impl NodeFile {
             v.checked("domain", &mut self.sip.domain, rules::domain);
             v.field("unknown_sources", &mut self.sip.unknown_sources);
             v.field("dns", &mut self.sip.dns);
+            v.field("dscp", &mut self.sip.dscp);
             v.maybe_table("tls", &mut self.sip.tls, TlsSection::default, |tls, v| {
                 v.field("certificate", &mut tls.certificate);
                 v.field("key", &mut tls.key);
@@ -470,6 +478,7 @@ impl NodeFile {
             v.field("prompts", &mut self.media.prompts);
             v.number("transcoded_calls", &mut self.media.transcoded_calls, 0..=100_000);
             v.field("kernel", &mut self.media.kernel);
+            v.field("dscp", &mut self.media.dscp);
             v.field("tenant_networks", &mut self.media.tenant_networks);
         });
         v.maybe_table("recording", &mut self.recording, RecordingSection::default, RecordingSection::visit);

@@ -33,6 +33,8 @@ struct rule {
     // The state of RFC 3550 A.1 and A.8, as in media::Reception.
     __u64 newest;
     __u32 has_source, ssrc, transit, timestamp, jitter_x16, last_payload;
+    // The TOS octet or Traffic Class of the sent packets.
+    __u32 traffic_class, zero;
 };
 
 // The right of one local address to send.
@@ -174,7 +176,8 @@ static __always_inline int forward_ipv4(struct __sk_buff *skb) {
     if (!rule) return PASS;
 
     ip->saddr = rule->local.ip[3], ip->daddr = rule->destination.ip[3];
-    ip->tos = 0, ip->id = 0, ip->frag_off = bpf_htons(DONT_FRAGMENT), ip->ttl = HOP_LIMIT, ip->check = 0;
+    ip->tos = rule->traffic_class;
+    ip->id = 0, ip->frag_off = bpf_htons(DONT_FRAGMENT), ip->ttl = HOP_LIMIT, ip->check = 0;
     ip->check = ~header_sum(ip);
     if (bpf_skb_store_bytes(skb, ETH_HLEN, ip, sizeof *ip, 0)) return TC_ACT_SHOT;
     return send(skb, rule, it, at, bpf_csum_diff(&tuple.ipv4.saddr, 8, &ip->saddr, 8, 0));
@@ -200,7 +203,7 @@ static __always_inline int forward_ipv6(struct __sk_buff *skb) {
     struct rule *rule = admit(skb, it, tuple.ipv6.saddr, &key, &tuple, sizeof tuple.ipv6);
     if (!rule) return PASS;
 
-    *(__be32 *)ip = bpf_htonl(6 << 28), ip->hop_limit = HOP_LIMIT;
+    *(__be32 *)ip = bpf_htonl(6 << 28 | rule->traffic_class << 20), ip->hop_limit = HOP_LIMIT;
     __builtin_memcpy(&ip->saddr, rule->local.ip, 16);
     __builtin_memcpy(&ip->daddr, rule->destination.ip, 16);
     if (bpf_skb_store_bytes(skb, ETH_HLEN, ip, sizeof *ip, 0)) return TC_ACT_SHOT;

@@ -31,6 +31,7 @@ pub struct Forwarder {
     leases: Array<MapData, [u64; 2]>,
     /// The local addresses, by their index in `leases`.
     senders: Vec<IpAddr>,
+    traffic_class: u8,
 }
 
 /// The right of a local address to send.
@@ -43,11 +44,12 @@ pub struct Lease {
 }
 
 impl Forwarder {
-    /// Loads the program. It is attached from [`Forwarder::start`] on, to loopback only if `takes_loopback`.
+    /// Loads the program. It is attached from [`Forwarder::start`] on, to loopback only if `takes_loopback`. Forwarded
+    /// packets get `traffic_class` as their TOS octet or Traffic Class.
     ///
     /// # Errors
     /// The reason why the kernel can't forward, with its remedy.
-    pub fn load(id: FilterId, takes_loopback: bool) -> Result<Forwarder, String> {
+    pub fn load(id: FilterId, takes_loopback: bool, traffic_class: u8) -> Result<Forwarder, String> {
         use rustix::thread::CapabilitySet as Set;
         let has = rustix::thread::capabilities(None).map_err(|it| it.to_string())?.effective;
         if !has.contains(Set::NET_ADMIN) || !has.intersects(Set::BPF | Set::SYS_ADMIN) {
@@ -67,9 +69,16 @@ impl Forwarder {
         let (rules, leases) = (map("rules")?.try_into(), map("leases")?.try_into());
         let (rules, leases) = (rules.map_err(|it| refused(&it))?, leases.map_err(|it| refused(&it))?);
         program(&mut loaded).ok_or("relay.o lacks its program")?.load().map_err(|it| refused(&it))?;
-        let routes =
-            Routes::open(takes_loopback).map_err(|error| format!("routes can't be read: {error}"))?;
-        Ok(Forwarder { filters: Filters::new(id, loaded), routes, rules, leases, senders: Vec::new() })
+        let routes = Routes::open(takes_loopback, traffic_class)
+            .map_err(|error| format!("routes can't be read: {error}"))?;
+        Ok(Forwarder {
+            filters: Filters::new(id, loaded),
+            routes,
+            rules,
+            leases,
+            senders: Vec::new(),
+            traffic_class,
+        })
     }
 
     /// Removes the filters that an earlier process has left, as far as this one may.
@@ -112,7 +121,14 @@ impl Forwarder {
             self.senders.push(sender);
             self.senders.len() - 1
         });
-        let rule = Rule { offload, interface, lease: lease as u32, position, until };
+        let rule = Rule {
+            offload,
+            interface,
+            lease: lease as u32,
+            position,
+            until,
+            traffic_class: self.traffic_class,
+        };
         self.rules.insert(rule::address(offload.receiver), rule.encode(clocks), 0).map_err(io::Error::other)
     }
 

@@ -44,6 +44,8 @@ impl Interface {
 pub(crate) struct Routes {
     netlink: Netlink,
     takes_loopback: bool,
+    /// Policy routing may depend on it.
+    traffic_class: u8,
     has_ipsec: bool,
     expires_at: Instant,
     routes: BTreeMap<(IpAddr, IpAddr), Option<Arc<Interface>>>,
@@ -52,11 +54,12 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    pub fn open(takes_loopback: bool) -> io::Result<Routes> {
+    pub fn open(takes_loopback: bool, traffic_class: u8) -> io::Result<Routes> {
         let (netlink, (routes, interfaces)) = (Netlink::route()?, Default::default());
         Ok(Routes {
             netlink,
             takes_loopback,
+            traffic_class,
             has_ipsec: has_ipsec(),
             expires_at: Instant::ZERO,
             routes,
@@ -92,7 +95,7 @@ impl Routes {
             IpAddr::V6(ip) => ip.octets().to_vec(),
         };
         let (family, bits) = if peer.is_ipv4() { (AF_INET, 32) } else { (AF_INET6, 128) };
-        let mut body = vec![family, bits, bits, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        let mut body = vec![family, bits, bits, self.traffic_class, 0, 0, 0, 0, 0, 0, 0, 0];
         attribute(&mut body, RTA_DST, &octets(peer));
         attribute(&mut body, RTA_SRC, &octets(local));
         let route = self.netlink.ask(RTM_GETROUTE, 0, &body).ok()?.pop()?;

@@ -7,7 +7,7 @@ use media::{Forwarded, Offload, Position};
 use rustix::time::{ClockId, clock_gettime};
 
 pub(crate) type Key = [u8; 20];
-pub(crate) type Value = [u8; 152];
+pub(crate) type Value = [u8; 160];
 
 /// Converts between the node's clock and the kernel's.
 #[derive(Clone, Copy, Debug)]
@@ -49,11 +49,12 @@ pub(crate) struct Rule<'a> {
     pub lease: u32,
     pub position: Option<Position>,
     pub until: Option<Instant>,
+    pub traffic_class: u8,
 }
 
 impl Rule<'_> {
     pub fn encode(&self, clocks: Clocks) -> Value {
-        let Rule { offload, interface, lease, position, until } = *self;
+        let Rule { offload, interface, lease, position, until, traffic_class } = *self;
         let addresses = [offload.source, offload.sender, offload.destination].map(address);
         let (until, newest) =
             (until.map_or(u64::MAX, |it| clocks.to_kernel(it)), position.map_or(0, |it| it.newest));
@@ -64,7 +65,9 @@ impl Rule<'_> {
             bytes.chain([interface, lease, offload.clock_rate].into_iter().flat_map(u32::to_ne_bytes));
         let bytes =
             bytes.chain([until, clocks.origin_ns, 0, 0, 0, 0, newest].into_iter().flat_map(u64::to_ne_bytes));
-        join(bytes.chain(source.into_iter().flat_map(u32::to_ne_bytes)))
+        let last_payload = 0;
+        let words = source.into_iter().chain([last_payload, traffic_class.into()]);
+        join(bytes.chain(words.flat_map(u32::to_ne_bytes)))
     }
 }
 

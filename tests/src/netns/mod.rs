@@ -4,6 +4,7 @@
 //! left behind, the next one clears away.
 
 mod capture;
+mod counter;
 pub mod frame;
 mod hosts;
 mod numbered;
@@ -18,6 +19,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 pub use capture::{Announcement, Capture, Frame};
+pub use counter::Counter;
 pub use hosts::Hosts;
 pub use numbered::NumberedCalls;
 

@@ -10,6 +10,7 @@ mod t10_demo;
 mod t10_load;
 mod t10_reference;
 mod t20_api;
+mod t20_dscp;
 mod t20_harness;
 mod t20_hooks;
 mod t20_kernel;

@@ -12,24 +12,24 @@ use tests::process::Process;
 use tests::{http, lane, length, metrics, node, wait};
 
 /// What the docs name.
-const CAPABILITIES: &str = "-all,+bpf,+net_admin";
+pub const CAPABILITIES: &str = "-all,+bpf,+net_admin";
 
 /// One node on a host of its own.
-struct Lone {
-    process: Option<Process>,
-    dir: TempDir,
-    net: Net,
+pub struct Lone {
+    pub process: Option<Process>,
+    pub dir: TempDir,
+    pub net: Net,
 }
 
 impl Lone {
-    fn new() -> Lone {
+    pub fn new() -> Lone {
         let net = Net::build(&["node", "carrier", "pbx"]);
         // Checksums are then completed when a packet leaves, and so the peers verify them.
         net.sh("node", "ethtool -K eth0 tx off");
         Lone { process: None, dir: lane::node_dir(), net }
     }
 
-    fn sip(&self) -> SocketAddr {
+    pub fn sip(&self) -> SocketAddr {
         (self.net.address("node"), 5060).into()
     }
 
@@ -38,33 +38,38 @@ impl Lone {
         let file = format!(
             "[node]\nid = 1\ndata_dir = 'data'\n[sip]\nlisten = ['udp://{sip}']\n[media]\naddress = '{ip}'\nkernel = '{kernel}'\n"
         );
-        fs::write(self.dir.path().join("node.toml"), file + lane::overload_table()).expect("a file");
+        self.spawn_with(capabilities, &file);
+    }
+
+    pub fn spawn_with(&mut self, capabilities: &str, file: &str) {
+        fs::write(self.dir.path().join("node.toml"), file.to_owned() + lane::overload_table())
+            .expect("a file");
         let mut command = self.net.command("node", "setpriv");
         command.args(["--inh-caps=-all", "--bounding-set", capabilities]).arg(node::binary());
         command.args(["server", "--config", "node.toml"]).current_dir(self.dir.path());
         self.process = Some(Process::start(&mut command, &self.dir.path().join("log")).expect("it starts"));
     }
 
-    fn start(&mut self, capabilities: &str, kernel: &str) {
+    pub fn start(&mut self, capabilities: &str, kernel: &str) {
         self.spawn(capabilities, kernel);
         wait::until("the node is ready", || self.get("/readyz").is_some());
     }
 
-    fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.process.take().expect("it runs").kill();
     }
 
-    fn get(&self, path: &str) -> Option<String> {
+    pub fn get(&self, path: &str) -> Option<String> {
         let answer = self.net.on("node", || http::get(([127, 0, 0, 1], 8080).into(), path)).ok()?;
         (answer.status == 200).then_some(answer.body)
     }
 
-    fn rules(&self) -> Option<usize> {
+    pub fn rules(&self) -> Option<usize> {
         let status: Value = serde_json::from_str(&self.get("/v1/status")?).ok()?;
         Some(status["kernel_rules"].as_u64()? as usize)
     }
 
-    fn banyan(&self, words: &[&str]) -> String {
+    pub fn banyan(&self, words: &[&str]) -> String {
         let output =
             self.net.command("node", node::binary()).args(words).current_dir(self.dir.path()).output();
         let output = output.expect("it runs");
@@ -72,19 +77,19 @@ impl Lone {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    fn apply(&self, resources: &str) {
+    pub fn apply(&self, resources: &str) {
         fs::write(self.dir.path().join("resources.toml"), resources).expect("a file");
         self.banyan(&["apply", "-f", "resources.toml"]);
     }
 
     /// Places calls, and talks until the kernel forwards them all.
-    fn offloaded(&self, count: usize) -> NumberedCalls {
+    pub fn offloaded(&self, count: usize) -> NumberedCalls {
         let mut calls = NumberedCalls::place(&self.net, self.sip(), count);
         calls.talk_while(|| self.rules() != Some(count * 2));
         calls
     }
 
-    fn has_filter(&self) -> bool {
+    pub fn has_filter(&self) -> bool {
         let output =
             self.net.command("node", "tc").args(["filter", "show", "dev", "eth0", "ingress"]).output();
         String::from_utf8_lossy(&output.expect("tc runs").stdout).contains("banyan_relay")

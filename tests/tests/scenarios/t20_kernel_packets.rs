@@ -15,11 +15,13 @@ use env::{
 use machine::{Instant, Rng, WallTime};
 use node::SystemClock;
 use node::relay::SocketRelay;
-use tests::netns::Net;
 use tests::netns::frame::{self, Way};
+use tests::netns::{Counter, Net};
 use tests::wait;
 
 const ID: RelayId = RelayId(1);
+/// AF41.
+const TRAFFIC_CLASS: u8 = 34 << 2;
 
 /// No sweep is ever due, so the test alone decides when rules are inserted.
 struct Frozen;
@@ -81,10 +83,13 @@ impl Bench {
         let way =
             Way { hardware: net.hardware("node"), vlan: None, from: at(caller, 6_000), to: at(near, 20_000) };
         let relay = net.on("node", || {
-            let forwarder =
-                if has_kernel { Forwarder::load(FilterId::of(way.to), false) } else { Err(String::new()) };
-            let relay =
-                SocketRelay::start(1, clock).expect("it starts").with_kernel(forwarder, BTreeSet::new());
+            let forwarder = if has_kernel {
+                Forwarder::load(FilterId::of(way.to), false, TRAFFIC_CLASS)
+            } else {
+                Err(String::new())
+            };
+            let relay = SocketRelay::start(1, clock).expect("it starts").with_traffic_class(TRAFFIC_CLASS);
+            let relay = relay.with_kernel(forwarder, BTreeSet::new());
             relay.install(ID, entry).expect("the ports are free");
             relay
         });
@@ -215,6 +220,21 @@ fn t20_a_packet_with_a_wrong_checksum_is_not_repaired() {
         bench.send(&damaged);
         bench.send(&frame::build(bench.way, &rtp(8, 2, 1, 160)));
         assert_eq!((bench.receive().1, bench.relay.kernel_rules()), (rtp(8, 2, 1, 160), Ok(2)));
+    }
+}
+
+#[test]
+fn t20_both_paths_mark_their_packets() {
+    for (is_ipv6, has_kernel) in [(false, false), (false, true), (true, false), (true, true)] {
+        let bench = Bench::new(is_ipv6, has_kernel, Arc::new(Frozen));
+        let family = if is_ipv6 { "ip6" } else { "ip" };
+        let marked = format!("udp dport 6000 {family} dscp af41 {family} ecn not-ect");
+        let marked = Counter::start(&bench.net, "carrier", &marked);
+        bench.adopt();
+        bench.send(&frame::build(bench.way, &rtp(8, 1, 1, 160)));
+        bench.receive();
+        assert_eq!(marked.packets(), 1, "IPv6: {is_ipv6}, kernel: {has_kernel}");
+        assert_eq!(bench.relay.kernel_rules() == Ok(2), has_kernel);
     }
 }
 

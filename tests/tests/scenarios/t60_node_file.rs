@@ -105,6 +105,8 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         "t30_requests_over_tls_have_the_tls_name_of_the_node_or_of_their_interface",
     ),
     ("[media]", &["kernel"], "t20_without_the_kernel_path_the_process_relays_and_says_why"),
+    ("[media]", &["dscp"], "t20_media_has_its_dscp_on_both_paths"),
+    ("[sip]", &["dscp"], "t20_sip_has_its_dscp_over_udp_tcp_and_tls"),
     ("[[home]]", &["region"], "t20_a_home_goes_to_the_node_of_its_region"),
     (
         "[media]",

@@ -57,6 +57,7 @@ pub struct SocketRelay {
     shared: Arc<Shared>,
     entries: Mutex<BTreeMap<RelayId, Installed>>,
     floating: BTreeSet<IpAddr>,
+    traffic_class: u8,
     prompts: Arc<Prompts>,
     /// The reason why there is no kernel path.
     no_kernel: String,
@@ -109,6 +110,7 @@ impl SocketRelay {
             shared,
             entries,
             floating,
+            traffic_class: 0,
             prompts,
             no_kernel: "it is not set up".to_owned(),
         })
@@ -151,6 +153,12 @@ impl SocketRelay {
         self
     }
 
+    /// Sets the TOS octet or Traffic Class of the packets that the process sends.
+    pub fn with_traffic_class(mut self, traffic_class: u8) -> SocketRelay {
+        self.traffic_class = traffic_class;
+        self
+    }
+
     fn shard(&self, id: RelayId, is_processed: bool) -> &Shard {
         let shards = if is_processed { &self.codec_shards } else { &self.shards };
         shards.get((id.0 % shards.len() as u64) as usize).expect("there is at least one")
@@ -163,7 +171,10 @@ impl SocketRelay {
         let old = old.as_ref();
         let sockets = match old {
             Some(old) if old.sockets.serve(&entry) => Arc::clone(&old.sockets),
-            _ => Arc::new(Sockets::bind(&entry, old.map(|old| &*old.sockets), &self.floating)?),
+            _ => {
+                let old = old.map(|old| &*old.sockets);
+                Arc::new(Sockets::bind(&entry, old, &self.floating, self.traffic_class)?)
+            }
         };
         let (now, is_costly) = (self.clock.now(), entry.audio.as_ref().is_some_and(|it| it.is_costly()));
         let step = sockets.step(now, &self.shared, id);

@@ -12,7 +12,7 @@ use media::Component;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::{Shared, Step};
-use crate::world::bind_early;
+use crate::world::{bind_early, set_traffic_class};
 
 /// One of a stream's sockets, by number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,10 +72,11 @@ impl Sockets {
         entry: &RelayEntry,
         old: Option<&Sockets>,
         floating: &BTreeSet<IpAddr>,
+        traffic_class: u8,
     ) -> io::Result<Sockets> {
         let pair = |local: SocketAddr, old: Option<&Arc<Pair>>| match old {
             Some(old) if old.local == local => Ok(Arc::clone(old)),
-            _ => Pair::bind(local, floating.contains(&local.ip())).map(Arc::new),
+            _ => Pair::bind(local, floating.contains(&local.ip()), traffic_class).map(Arc::new),
         };
         Ok(Sockets {
             ingress: pair(entry.ingress.local, old.map(|old| &old.ingress))?,
@@ -107,8 +108,10 @@ impl Sockets {
 }
 
 impl Pair {
-    fn bind(local: SocketAddr, early: bool) -> io::Result<Pair> {
-        Ok(Pair { local, rtp: bind(local, early)?, rtcp: bind(next(local)?, early)? })
+    fn bind(local: SocketAddr, early: bool, traffic_class: u8) -> io::Result<Pair> {
+        let rtp = bind(local, early, traffic_class)?;
+        let rtcp = bind(next(local)?, early, traffic_class)?;
+        Ok(Pair { local, rtp, rtcp })
     }
 }
 
@@ -118,12 +121,13 @@ fn next(rtp: SocketAddr) -> io::Result<SocketAddr> {
     Ok(SocketAddr::new(rtp.ip(), port))
 }
 
-fn bind(at: SocketAddr, early: bool) -> io::Result<OwnedFd> {
+fn bind(at: SocketAddr, early: bool, traffic_class: u8) -> io::Result<OwnedFd> {
     let socket =
         Socket::new(Domain::for_address(at), Type::DGRAM.nonblocking().cloexec(), Some(Protocol::UDP))?;
     if at.is_ipv6() {
         socket.set_only_v6(true)?;
     }
+    set_traffic_class(&socket, at.ip(), traffic_class)?;
     if early {
         bind_early(&socket, at.ip())?;
     }

@@ -20,7 +20,7 @@ pub use crate::background::{archive, collector, interfaces, machine, records};
 pub(crate) use behind::free_behind_calls;
 pub use behind::step_behind_calls;
 pub use network::SystemNetwork;
-pub(crate) use network::bind_early;
+pub(crate) use network::{bind_early, set_traffic_class};
 pub use resolve::SystemResolve;
 pub use runtime::{CallThread, SystemEntropy, TokioSpawn};
 pub use web::{Web, agent};

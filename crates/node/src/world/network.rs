@@ -22,12 +22,19 @@ use crate::lock;
 #[derive(Clone, Debug, Default)]
 pub struct SystemNetwork {
     floating: Arc<BTreeSet<IpAddr>>,
+    traffic_class: u8,
 }
 
 impl SystemNetwork {
     /// A network in which these addresses can be bound before the machine has them (ip(7), IP_FREEBIND).
     pub fn with_floating(floating: BTreeSet<IpAddr>) -> SystemNetwork {
-        SystemNetwork { floating: Arc::new(floating) }
+        SystemNetwork { floating: Arc::new(floating), traffic_class: 0 }
+    }
+
+    /// Sets the TOS octet or Traffic Class of all sent packets. An accepted connection inherits it from its listener.
+    pub fn with_traffic_class(mut self, traffic_class: u8) -> SystemNetwork {
+        self.traffic_class = traffic_class;
+        self
     }
 
     /// A socket that is about to be bound to `local`.
@@ -37,6 +44,7 @@ impl SystemNetwork {
         if local.is_ipv6() {
             socket.set_only_v6(true)?;
         }
+        set_traffic_class(&socket, local.ip(), self.traffic_class)?;
         if self.floating.contains(&local.ip()) {
             bind_early(&socket, local.ip())?;
         }
@@ -49,6 +57,14 @@ pub(crate) fn bind_early(socket: &Socket, address: IpAddr) -> io::Result<()> {
     match address {
         IpAddr::V4(_) => socket.set_freebind_v4(true),
         IpAddr::V6(_) => socket.set_freebind_v6(true),
+    }
+}
+
+/// Sets the TOS octet or Traffic Class of a new socket for this address.
+pub(crate) fn set_traffic_class(socket: &Socket, address: IpAddr, traffic_class: u8) -> io::Result<()> {
+    match address {
+        IpAddr::V4(_) => socket.set_tos_v4(traffic_class.into()),
+        IpAddr::V6(_) => socket.set_tclass_v6(traffic_class.into()),
     }
 }
 
@@ -111,7 +127,7 @@ impl Network for SystemNetwork {
     }
 
     fn reset(&self, connections: &[LostConnection]) -> io::Result<()> {
-        super::tcp_reset::provoke(connections)
+        super::tcp_reset::provoke(connections, self.traffic_class)
     }
 }
 

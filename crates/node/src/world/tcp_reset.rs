@@ -16,12 +16,12 @@ use socket2::{Domain, Protocol, Socket, Type};
 ///
 /// # Errors
 /// The process lacks CAP_NET_RAW.
-pub(super) fn provoke(connections: &[LostConnection]) -> io::Result<()> {
+pub(super) fn provoke(connections: &[LostConnection], traffic_class: u8) -> io::Result<()> {
     let mut sockets = BTreeMap::new();
     for connection in connections {
         let socket = match sockets.entry(connection.local.ip()) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(raw_socket(connection.local.ip())?),
+            Entry::Vacant(entry) => entry.insert(raw_socket(connection.local.ip(), traffic_class)?),
         };
         // A raw socket takes no port.
         let mut peer = connection.remote;
@@ -33,10 +33,11 @@ pub(super) fn provoke(connections: &[LostConnection]) -> io::Result<()> {
     Ok(())
 }
 
-fn raw_socket(local: IpAddr) -> io::Result<Socket> {
+fn raw_socket(local: IpAddr, traffic_class: u8) -> io::Result<Socket> {
     let address = SocketAddr::new(local, 0);
     let socket = Socket::new(Domain::for_address(address), Type::RAW, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
+    super::set_traffic_class(&socket, local, traffic_class)?;
     super::bind_early(&socket, local)?;
     socket.bind(&address.into())?;
     Ok(socket)
