@@ -199,7 +199,7 @@ impl Relay for MemoryRelay {
     }
 
     fn kernel_rules(&self) -> Result<usize, String> {
-        self.worker.shared.kernel_rules().ok_or("this world has no kernel path")?
+        self.worker.shared.kernel_rules().ok_or_else(|| "this world has no kernel path".to_owned())
     }
 
     fn adopt_rules(&self) {

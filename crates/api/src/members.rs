@@ -108,7 +108,7 @@ pub(crate) struct Status {
     apply_version: Option<u32>,
     /// The directions of streams that this node's kernel forwards
     kernel_rules: Option<usize>,
-    /// The reason why it forwards none
+    /// The reason why it forwards none; beside `kernel_rules`, why it does not forward all plain streams
     kernel_off: Option<String>,
     homes: Option<usize>,
     calls: Option<usize>,
@@ -198,7 +198,11 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         let is_alive = state.node(node.config().id).is_some_and(|it| it.alive);
         (state.call_counts().all(), state.homes().len(), state.apply_version(), is_alive)
     });
-    let (own, kernel) = (node.config().id, node.kernel_rules());
+    let own = node.config().id;
+    let (kernel_rules, kernel_off) = match (node.kernel_rules(), node.kernel_obstacle()) {
+        (Err(reason), _) | (Ok(0), Some(reason)) => (None, Some(reason)),
+        (Ok(rules), obstacle) => (Some(rules), obstacle),
+    };
     let message = if !has_quorum {
         format!(
             "no quorum: node {own} reaches {seen} of {voters} voters and {} are needed. Nothing is committed and no \
@@ -222,8 +226,8 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         voters: Some(voters),
         voters_seen: Some(seen),
         apply_version: Some(version),
-        kernel_rules: kernel.as_ref().ok().copied(),
-        kernel_off: kernel.err(),
+        kernel_rules,
+        kernel_off,
         homes: Some(homes),
         calls: Some(calls),
         nodes: rows(node),

@@ -96,7 +96,13 @@ fn say_problems(nodes: &[Value]) {
 fn kernel_path(status: &Value) -> String {
     let (node, rules) = (&status["node"], &status["kernel_rules"]);
     match status["kernel_off"].as_str() {
-        Some(why) => format!("media of node {node}: relayed by the process, because {why}"),
+        Some(why) if rules.is_null() => {
+            format!("media of node {node}: relayed by the process, because {why}")
+        }
+        Some(why) => format!(
+            "media of node {node}: the kernel forwards {rules} direction(s) of streams; others are relayed by the \
+             process, because {why}"
+        ),
         None if rules.is_null() => String::new(),
         None => format!("media of node {node}: the kernel forwards {rules} direction(s) of streams"),
     }

@@ -28,10 +28,10 @@ pub fn with_kernel(relay: SocketRelay, file: &NodeFile, config: &NodeConfig) -> 
         Forwarder::remove_filters(id);
     }
     let relay = Arc::new(relay.with_kernel(forwarder, own));
-    match relay.kernel_rules() {
-        Ok(_) => tracing::info!("the kernel forwards plain RTP"),
-        Err(why) if mode == KernelPath::On => tracing::warn!("the process relays all media: {why}"),
-        Err(why) => tracing::info!("the process relays all media: {why}"),
+    match relay.kernel_rules().err().or_else(|| relay.kernel_obstacle()) {
+        None => tracing::info!("the kernel forwards plain RTP"),
+        Some(why) if mode == KernelPath::On => tracing::warn!("the process relays all media: {why}"),
+        Some(why) => tracing::info!("the process relays all media: {why}"),
     }
     relay
 }

@@ -346,9 +346,9 @@ words! {
 words! {
     /// Whether the kernel forwards plain RTP.
     KernelPath {
-        /// Where it can, but never on loopback.
+        /// Where it can, but never on loopback or past NAT.
         Auto = "auto",
-        /// On loopback too.
+        /// On loopback and past NAT too.
         On = "on",
         /// The process relays all media.
         Off = "off",

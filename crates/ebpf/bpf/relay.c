@@ -59,6 +59,15 @@ struct {
     __type(value, struct lease);
 } leases SEC(".maps");
 
+// For some local ports, the number of packets that went on to the socket. src/probes.rs explains why.
+struct {
+    __uint(type, BPF_MAP_TYPE_HASH);
+    __uint(max_entries, 131072);
+    __uint(map_flags, BPF_F_NO_PREALLOC);
+    __type(key, struct address);
+    __type(value, __u64);
+} passed SEC(".maps");
+
 struct datagram {
     struct udphdr udp;
     __u8 flags, kind;
@@ -113,9 +122,17 @@ static __always_inline int count(struct rule *rule, const struct datagram *it, _
     return 1;
 }
 
+// Leaves a packet to the socket of this local port.
+static __always_inline int pass_to(struct address *key) {
+    __u64 *packets = bpf_map_lookup_elem(&passed, key);
+    if (packets) ++*packets;
+    return PASS;
+}
+
 // The rule that forwards a packet now. `tuple` has its addresses and ports as bpf_sk_lookup_udp takes them.
 static __always_inline struct rule *admit(struct __sk_buff *skb, const struct datagram *it, const __be32 source[4],
                                           struct address *key, struct bpf_sock_tuple *tuple, __u32 tuple_size) {
+    if (skb->gso_size || skb->len > ETH_HLEN + PACKET_MAX) return 0;
     struct rule *rule = bpf_map_lookup_elem(&rules, key);
     if (!rule || rule->source.port != it->udp.source) return 0;
     const __be32 *known = rule->source.ip;
@@ -167,13 +184,13 @@ static __always_inline int forward_ipv4(struct __sk_buff *skb) {
     const __u32 at = ETH_HLEN + sizeof *ip;
     if (bpf_skb_load_bytes(skb, ETH_HLEN, &packet, sizeof packet) || ip->protocol != IPPROTO_UDP) return PASS;
     if (ip->version != 4 || ip->ihl != 5 || ip->frag_off & bpf_htons(0x3fff) || header_sum(ip) != 0xffff) return PASS;
-    if (!is_rtp(skb, it, at, bpf_ntohs(ip->tot_len) - sizeof *ip)) return PASS;
 
     __be32 source[4] = {0, 0, bpf_htonl(0xffff), ip->saddr};
     struct address key = {{0, 0, bpf_htonl(0xffff), ip->daddr}, it->udp.dest, 0};
+    if (!is_rtp(skb, it, at, bpf_ntohs(ip->tot_len) - sizeof *ip)) return pass_to(&key);
     struct bpf_sock_tuple tuple = {.ipv4 = {ip->saddr, ip->daddr, it->udp.source, it->udp.dest}};
     struct rule *rule = admit(skb, it, source, &key, &tuple, sizeof tuple.ipv4);
-    if (!rule) return PASS;
+    if (!rule) return pass_to(&key);
 
     ip->saddr = rule->local.ip[3], ip->daddr = rule->destination.ip[3];
     ip->tos = rule->traffic_class;
@@ -192,16 +209,17 @@ static __always_inline int forward_ipv6(struct __sk_buff *skb) {
     struct datagram *it = &packet.datagram;
     const __u32 at = ETH_HLEN + sizeof *ip;
     if (bpf_skb_load_bytes(skb, ETH_HLEN, &packet, sizeof packet) || ip->nexthdr != IPPROTO_UDP) return PASS;
-    if (ip->version != 6 || !it->udp.check || !is_rtp(skb, it, at, bpf_ntohs(ip->payload_len))) return PASS;
+    if (ip->version != 6) return PASS;
 
     struct address key = {.port = it->udp.dest};
     __builtin_memcpy(key.ip, &ip->daddr, 16);
     // A mapped address would match a rule for IPv4.
     if (!(key.ip[0] | key.ip[1]) && key.ip[2] == bpf_htonl(0xffff)) return PASS;
+    if (!it->udp.check || !is_rtp(skb, it, at, bpf_ntohs(ip->payload_len))) return pass_to(&key);
     struct bpf_sock_tuple tuple = {.ipv6 = {.sport = it->udp.source, .dport = it->udp.dest}};
     __builtin_memcpy(tuple.ipv6.saddr, &ip->saddr, 32);
     struct rule *rule = admit(skb, it, tuple.ipv6.saddr, &key, &tuple, sizeof tuple.ipv6);
-    if (!rule) return PASS;
+    if (!rule) return pass_to(&key);
 
     *(__be32 *)ip = bpf_htonl(6 << 28 | rule->traffic_class << 20), ip->hop_limit = HOP_LIMIT;
     __builtin_memcpy(&ip->saddr, rule->local.ip, 16);
@@ -214,7 +232,6 @@ SEC("classifier")
 int banyan_relay(struct __sk_buff *skb) {
     // A frame with a VLAN id belongs to its VLAN device, where it comes by again without the tag. Id 0 only gives a priority.
     if (skb->pkt_type != PACKET_HOST || (skb->vlan_present && skb->vlan_tci & 0xfff)) return PASS;
-    if (skb->gso_size || skb->len > ETH_HLEN + PACKET_MAX) return PASS;
     if (skb->protocol == bpf_htons(ETH_P_IP)) return forward_ipv4(skb);
     return skb->protocol == bpf_htons(ETH_P_IPV6) ? forward_ipv6(skb) : PASS;
 }

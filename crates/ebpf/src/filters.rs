@@ -2,11 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::io;
 use std::net::SocketAddr;
+use std::sync::Mutex;
 
 use aya::programs::tc::{NlOptions, SchedClassifierLink, TcAttachOptions, TcHandle, qdisc_add_clsact};
 use aya::programs::{Link as _, TcAttachType};
+use syscall::netlink::{DUMP, Netlink, find_text};
 
+use crate::lock;
+use crate::obstacles::Obstacle;
 use crate::routes::Interface;
 
 /// Tells a node's filters from those of other nodes on its machine. It is the same in each of its processes.
@@ -22,7 +27,7 @@ impl FilterId {
         FilterId(hash.max(1).into())
     }
 
-    fn at(self, interface: &str) -> std::io::Result<SchedClassifierLink> {
+    fn at(self, interface: &str) -> io::Result<SchedClassifierLink> {
         SchedClassifierLink::attached(interface, TcAttachType::Ingress, PRIORITY, self.0, None)
     }
 }
@@ -31,8 +36,17 @@ pub(crate) struct Filters {
     id: FilterId,
     loaded: aya::Ebpf,
     is_started: bool,
-    /// By the interface's index: its name, and why the filter is not there.
-    wanted: BTreeMap<u32, (String, Option<String>)>,
+    /// By the interface's index.
+    wanted: BTreeMap<u32, Attachment>,
+}
+
+/// The filter on one interface.
+struct Attachment {
+    interface: String,
+    /// Why the filter is not there.
+    error: Option<String>,
+    /// A tc filter that comes before it, in words.
+    earlier: Option<String>,
 }
 
 impl Filters {
@@ -40,39 +54,59 @@ impl Filters {
         Filters { id, loaded, is_started: false, wanted: BTreeMap::new() }
     }
 
-    /// Whether the filter is on an interface, or will be from the start on.
-    pub fn attach(&mut self, interface: &Interface) -> bool {
+    pub const fn is_started(&self) -> bool {
+        self.is_started
+    }
+
+    /// Puts the filter on an interface, now or at the start.
+    pub fn attach(&mut self, interface: &Interface) -> Result<(), Obstacle> {
         if !self.wanted.contains_key(&interface.index) {
-            let failure = self.is_started.then(|| self.put(&interface.name)).flatten();
-            self.wanted.insert(interface.index, (interface.name.clone(), failure));
+            self.put(interface.index, interface.name.clone());
         }
-        self.wanted.get(&interface.index).is_some_and(|(_, failure)| failure.is_none())
+        match self.wanted.get(&interface.index) {
+            Some(Attachment { interface, error: Some(error), .. }) => {
+                Err(Obstacle::Unattached { interface: interface.clone(), error: error.clone() })
+            }
+            _ => Ok(()),
+        }
     }
 
     pub fn start(&mut self) {
         if std::mem::replace(&mut self.is_started, true) {
             return;
         }
-        for (index, (name, _)) in std::mem::take(&mut self.wanted) {
-            let failure = self.put(&name);
-            self.wanted.insert(index, (name, failure));
+        for (index, attachment) in std::mem::take(&mut self.wanted) {
+            self.put(index, attachment.interface);
         }
-        detach_except(self.id, &|index| {
-            self.wanted.get(&index).is_some_and(|(_, failure)| failure.is_none())
-        });
+        detach_except(self.id, &|index| self.is_attached(index));
     }
 
-    /// The reason why no interface has the filter, if that was tried.
-    pub fn failure(&self) -> Option<String> {
-        self.wanted.values().map(|(_, failure)| failure.clone()).collect::<Option<Vec<_>>>()?.pop()
+    /// The obstacle for packets that arrive on an interface, but do not reach its filter.
+    pub fn unreached(&self, interface: &Interface) -> Obstacle {
+        let earlier = self.wanted.get(&interface.index).and_then(|attachment| attachment.earlier.clone());
+        Obstacle::Unreached { interface: interface.name.clone(), earlier }
     }
 
-    /// Attaches the program, and gives the reason if that fails.
-    fn put(&mut self, interface: &str) -> Option<String> {
-        let failure =
-            format!("the tc filter can't be attached to {interface}: {}", self.try_put(interface).err()?);
-        tracing::warn!("{failure}; the process relays the media that arrives there");
-        Some(failure)
+    fn is_attached(&self, index: u32) -> bool {
+        self.wanted.get(&index).is_some_and(|attachment| attachment.error.is_none())
+    }
+
+    fn put(&mut self, index: u32, interface: String) {
+        let result = if self.is_started { self.try_put(&interface) } else { Ok(()) };
+        let error = result.err().map(|error| error.to_string());
+        self.wanted.insert(index, Attachment { interface, error, earlier: None });
+    }
+
+    /// Attaches a missing filter again. `name` is `None` if the interface is gone.
+    fn repair(&mut self, index: u32, name: Option<String>) {
+        let Some(name) = name else {
+            self.wanted.remove(&index);
+            return;
+        };
+        if self.is_attached(index) {
+            tracing::warn!("the eBPF filter at the ingress of {name} was removed; attaching it again");
+        }
+        self.put(index, name);
     }
 
     fn try_put(&mut self, interface: &str) -> Result<(), Box<dyn Error>> {
@@ -90,6 +124,54 @@ impl Filters {
     }
 }
 
+/// Attaches missing filters, and notes which others come first. The lock is not held while the kernel is read.
+pub(crate) fn inspect(filters: &Mutex<Filters>) {
+    let (id, indices) = match &*lock(filters) {
+        Filters { id, is_started: true, wanted, .. } => (*id, wanted.keys().copied().collect::<Vec<_>>()),
+        _ => return,
+    };
+    for index in indices {
+        let Ok(listed) = Listed::at_ingress(index) else { continue };
+        let is_ours = |filter: &Listed| filter.priority == PRIORITY && filter.handle == u32::from(id.0);
+        if listed.iter().any(is_ours) && lock(filters).is_attached(index) {
+            let first = listed.iter().find(|filter| filter.priority < PRIORITY);
+            if let Some(attachment) = lock(filters).wanted.get_mut(&index) {
+                attachment.earlier =
+                    first.map(|filter| format!("a {} filter with pref {}", filter.kind, filter.priority));
+            }
+        } else if let Ok(all) = Interface::all() {
+            let interface = all.into_iter().find(|interface| interface.index == index);
+            lock(filters).repair(index, interface.map(|interface| interface.name));
+        }
+    }
+}
+
+/// A tc filter as the kernel lists it.
+struct Listed {
+    priority: u16,
+    handle: u32,
+    kind: String,
+}
+
+impl Listed {
+    fn at_ingress(index: u32) -> io::Result<Vec<Listed>> {
+        let request = [0, index, 0, CLSACT_INGRESS, 0].map(u32::to_ne_bytes);
+        let answers = Netlink::route()?.ask(RTM_GETTFILTER, DUMP, request.as_flattened())?;
+        Ok(answers.iter().filter_map(|body| Listed::read(body)).collect())
+    }
+
+    /// Reads a tcmsg with its attributes.
+    fn read(body: &[u8]) -> Option<Listed> {
+        let (header, rest) = body.split_first_chunk::<20>()?;
+        let word = |at: usize| Some(u32::from_ne_bytes(*header.get(at..)?.first_chunk()?));
+        Some(Listed {
+            priority: (word(16)? >> 16) as u16,
+            handle: word(8)?,
+            kind: find_text(rest, TCA_KIND)?,
+        })
+    }
+}
+
 /// Removes a node's filter from all interfaces but those with certain indices.
 pub(crate) fn detach_except(id: FilterId, is_kept: &dyn Fn(u32) -> bool) {
     for interface in Interface::all().into_iter().flatten().filter(|it| !is_kept(it.index)) {
@@ -100,3 +182,7 @@ pub(crate) fn detach_except(id: FilterId, is_kept: &dyn Fn(u32) -> bool) {
 
 /// Below the 49152 that tc gives by default.
 const PRIORITY: u16 = 5060;
+
+const CLSACT_INGRESS: u32 = 0xFFFF_FFF2;
+const RTM_GETTFILTER: u16 = 46;
+const TCA_KIND: u16 = 1;

@@ -3,14 +3,22 @@
 //! The program is a tc filter, which outlives the process together with its maps. The next process does not open those maps, which
 //! would need CAP_SYS_ADMIN or a mounted BPF file system. It fills its own, and replaces the filter in one step.
 //!
-//! Absent by design: which streams get a rule. `node::relay` decides that.
+//! A stream gets no rule where the host would translate or encrypt it, or where its packets do not reach the program.
+//!
+//! Absent by design: which streams are plain. `node::relay` decides that.
 
 mod filters;
+mod nat;
+mod obstacles;
+mod probes;
 mod routes;
 mod rule;
+mod watcher;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use aya::maps::{Array, HashMap, MapData};
 use aya::programs::SchedClassifier;
@@ -19,18 +27,31 @@ use media::{Offload, Position};
 
 pub use filters::FilterId;
 use filters::Filters;
-use routes::Routes;
+use nat::{Nat, Verdict};
+use obstacles::{Obstacle, Obstacles};
+use probes::{Probes, Reach};
+use routes::{Interface, Routes};
 pub use rule::{Clocks, Counters};
 use rule::{Key, Rule, Value};
+use watcher::Watcher;
 
 /// The loaded program.
 pub struct Forwarder {
-    filters: Filters,
+    filters: Arc<Mutex<Filters>>,
     routes: Routes,
+    watcher: Watcher,
+    has_ipsec: bool,
+    nat: Nat,
+    /// The number of changes of the host.
+    revision: u64,
+    probes: Probes,
+    obstacles: Obstacles,
+    expired_at: Instant,
     rules: HashMap<MapData, Key, Value>,
     leases: Array<MapData, [u64; 2]>,
     /// The local addresses, by their index in `leases`.
     senders: Vec<IpAddr>,
+    is_forced: bool,
     traffic_class: u8,
 }
 
@@ -44,12 +65,12 @@ pub struct Lease {
 }
 
 impl Forwarder {
-    /// Loads the program. It is attached from [`Forwarder::start`] on, to loopback only if `takes_loopback`. Forwarded
-    /// packets get `traffic_class` as their TOS octet or Traffic Class.
+    /// Loads the program. It is attached from [`Forwarder::start`] on. If `is_forced`, it also forwards on loopback
+    /// and past NAT. Forwarded packets get `traffic_class` as their TOS octet or Traffic Class.
     ///
     /// # Errors
     /// The reason why the kernel can't forward, with its remedy.
-    pub fn load(id: FilterId, takes_loopback: bool, traffic_class: u8) -> Result<Forwarder, String> {
+    pub fn load(id: FilterId, is_forced: bool, traffic_class: u8) -> Result<Forwarder, String> {
         use rustix::thread::CapabilitySet as Set;
         let has = rustix::thread::capabilities(None).map_err(|it| it.to_string())?.effective;
         if !has.contains(Set::NET_ADMIN) || !has.intersects(Set::BPF | Set::SYS_ADMIN) {
@@ -66,17 +87,29 @@ impl Forwarder {
         };
         let mut loaded = aya::EbpfLoader::new().btf(None).load(OBJECT).map_err(|it| refused(&it))?;
         let mut map = |name| loaded.take_map(name).ok_or("relay.o lacks a map");
+        let passed = map("passed")?.try_into().map_err(|error| refused(&error))?;
         let (rules, leases) = (map("rules")?.try_into(), map("leases")?.try_into());
         let (rules, leases) = (rules.map_err(|it| refused(&it))?, leases.map_err(|it| refused(&it))?);
         program(&mut loaded).ok_or("relay.o lacks its program")?.load().map_err(|it| refused(&it))?;
-        let routes = Routes::open(takes_loopback, traffic_class)
+        let routes = Routes::open(is_forced, traffic_class)
             .map_err(|error| format!("routes can't be read: {error}"))?;
+        let filters = Arc::new(Mutex::new(Filters::new(id, loaded)));
+        let (watcher, host) = Watcher::start(Arc::clone(&filters))
+            .map_err(|error| format!("the host's NAT rules can't be watched: {error}"))?;
         Ok(Forwarder {
-            filters: Filters::new(id, loaded),
+            filters,
             routes,
+            watcher,
+            has_ipsec: host.has_ipsec,
+            nat: Nat::new(host.nat),
+            revision: 0,
+            probes: Probes::new(passed),
+            obstacles: Obstacles::default(),
+            expired_at: Instant::ZERO,
             rules,
             leases,
             senders: Vec::new(),
+            is_forced,
             traffic_class,
         })
     }
@@ -88,21 +121,84 @@ impl Forwarder {
 
     /// Replaces the filters of an earlier process, so that only the rules of this one count.
     pub fn start(&mut self) {
-        self.filters.start();
+        lock(&self.filters).start();
     }
 
-    /// The reason why no stream can get a rule now.
+    /// Takes the changes of the host. Returns a number that grows when [`Forwarder::route`] must be asked again for each rule.
+    pub fn poll_host(&mut self, now: Instant) -> u64 {
+        if let Some(host) = self.watcher.poll_change() {
+            if host.has_ipsec && !self.has_ipsec {
+                tracing::warn!("the process relays all media: {IPSEC}");
+            }
+            self.has_ipsec = host.has_ipsec;
+            self.nat.set_ruleset(host.nat);
+            self.obstacles.forget(Obstacle::is_nat);
+            self.revision += 1;
+        }
+        if now.since(self.expired_at) >= EXPIRE_EVERY {
+            self.expired_at = now;
+            self.nat.expire(now);
+            self.probes.expire(now);
+            self.obstacles.expire(now);
+        }
+        self.revision
+    }
+
+    /// What on this host keeps plain streams from getting a rule.
     pub fn obstacle(&self) -> Option<String> {
-        self.routes.obstacle().map(str::to_owned).or_else(|| self.filters.failure())
+        if self.has_ipsec { Some(IPSEC.to_owned()) } else { self.obstacles.describe() }
     }
 
     /// The index of the interface through which a rule sends, if the kernel can follow the rule.
     pub fn route(&mut self, now: Instant, offload: &Offload) -> Option<u32> {
+        if self.has_ipsec || offload.source.is_ipv4() != offload.destination.is_ipv4() {
+            return None;
+        }
         let ingress = self.routes.to(now, offload.receiver.ip(), offload.source.ip())?;
         let egress = self.routes.to(now, offload.sender.ip(), offload.destination.ip())?;
-        let is_possible =
-            offload.source.is_ipv4() == offload.destination.is_ipv4() && self.filters.attach(&ingress);
-        is_possible.then_some(egress.index)
+        match self.nat.check(now, offload) {
+            Verdict::Translated(obstacle) if self.is_forced => self.obstacles.note_ignored(now, &obstacle),
+            Verdict::Translated(obstacle) => {
+                self.obstacles.note(now, obstacle);
+                return None;
+            }
+            Verdict::Undecided if !self.is_forced => return None,
+            Verdict::Undecided | Verdict::Unchanged => {}
+        }
+        if let Err(obstacle) = self.check_ingress(now, offload, &ingress) {
+            self.obstacles.note(now, obstacle);
+            return None;
+        }
+        Some(egress.index)
+    }
+
+    /// Whether a stream's packets reach the filter.
+    fn check_ingress(
+        &mut self,
+        now: Instant,
+        offload: &Offload,
+        ingress: &Interface,
+    ) -> Result<(), Obstacle> {
+        let mut filters = lock(&self.filters);
+        filters.attach(ingress)?;
+        self.obstacles.forget(
+            |obstacle| matches!(obstacle, Obstacle::Unattached { interface, .. } if *interface == ingress.name),
+        );
+        match self.probes.reach(now, offload.receiver) {
+            Reach::Blocked => return Err(filters.unreached(ingress)),
+            Reach::Restored => self.obstacles.forget(
+                |obstacle| matches!(obstacle, Obstacle::Unreached { interface, .. } if *interface == ingress.name),
+            ),
+            Reach::Assumed => {}
+        }
+        Ok(())
+    }
+
+    /// Notes that a packet from a rule's source has arrived at the socket of this local port.
+    pub fn missed(&mut self, now: Instant, receiver: SocketAddr) {
+        if lock(&self.filters).is_started() {
+            self.probes.missed(now, receiver);
+        }
     }
 
     /// Adds a rule. It forwards under its sender's [`Lease`], and not after `until`.
@@ -162,6 +258,13 @@ fn program(loaded: &mut aya::Ebpf) -> Option<&mut SchedClassifier> {
     loaded.program_mut("banyan_relay")?.try_into().ok()
 }
 
+/// Locks, also after a panic elsewhere: each change of the filters leaves them consistent.
+fn lock(filters: &Mutex<Filters>) -> MutexGuard<'_, Filters> {
+    filters.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+const IPSEC: &str = "this host has IPsec policies, which the kernel path would bypass";
+const EXPIRE_EVERY: Duration = Duration::from_secs(1);
 const OBJECT: &[u8] = aya::include_bytes_aligned!("../bpf/relay.o");
 
 #[cfg(test)]

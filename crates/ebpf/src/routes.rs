@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Instant;
-use syscall::netlink::{DUMP, Netlink, attribute, attributes};
+use syscall::netlink::{DUMP, Netlink, attribute, find, find_text};
+
+use crate::nat::octets;
 
 /// A network interface.
 #[derive(Debug)]
@@ -22,8 +24,7 @@ impl Interface {
     /// Reads an ifinfomsg with its attributes.
     fn read(body: &[u8]) -> Option<Interface> {
         let (&[_, _, k0, k1, i0, i1, i2, i3, ..], rest) = body.split_first_chunk::<16>()?;
-        let (_, name) = attributes(rest).find(|(kind, _)| *kind == IFLA_IFNAME)?;
-        let name = String::from_utf8_lossy(name).trim_end_matches('\0').to_owned();
+        let name = find_text(rest, IFLA_IFNAME)?;
         Some(Interface {
             index: u32::from_ne_bytes([i0, i1, i2, i3]),
             name,
@@ -46,7 +47,6 @@ pub(crate) struct Routes {
     takes_loopback: bool,
     /// Policy routing may depend on it.
     traffic_class: u8,
-    has_ipsec: bool,
     expires_at: Instant,
     routes: BTreeMap<(IpAddr, IpAddr), Option<Arc<Interface>>>,
     /// These are kept: an index is not given out again, and a request about a link waits for all changes of the network.
@@ -56,29 +56,14 @@ pub(crate) struct Routes {
 impl Routes {
     pub fn open(takes_loopback: bool, traffic_class: u8) -> io::Result<Routes> {
         let (netlink, (routes, interfaces)) = (Netlink::route()?, Default::default());
-        Ok(Routes {
-            netlink,
-            takes_loopback,
-            traffic_class,
-            has_ipsec: has_ipsec(),
-            expires_at: Instant::ZERO,
-            routes,
-            interfaces,
-        })
-    }
-
-    pub fn obstacle(&self) -> Option<&'static str> {
-        self.has_ipsec.then_some("this host has IPsec policies, which the kernel path would bypass")
+        Ok(Routes { netlink, takes_loopback, traffic_class, expires_at: Instant::ZERO, routes, interfaces })
     }
 
     /// The interface towards a peer, if the program can receive and send there.
     pub fn to(&mut self, now: Instant, local: IpAddr, peer: IpAddr) -> Option<Arc<Interface>> {
         if now >= self.expires_at {
             self.routes.clear();
-            (self.has_ipsec, self.expires_at) = (has_ipsec(), now + LIFE);
-        }
-        if self.has_ipsec {
-            return None;
+            self.expires_at = now + LIFE;
         }
         if let Some(known) = self.routes.get(&(local, peer)) {
             return known.clone();
@@ -90,19 +75,14 @@ impl Routes {
 
     /// The interface of a route to one host, without encapsulation.
     fn look_up(&mut self, local: IpAddr, peer: IpAddr) -> Option<u32> {
-        let octets = |ip| match ip {
-            IpAddr::V4(ip) => ip.octets().to_vec(),
-            IpAddr::V6(ip) => ip.octets().to_vec(),
-        };
         let (family, bits) = if peer.is_ipv4() { (AF_INET, 32) } else { (AF_INET6, 128) };
         let mut body = vec![family, bits, bits, self.traffic_class, 0, 0, 0, 0, 0, 0, 0, 0];
         attribute(&mut body, RTA_DST, &octets(peer));
         attribute(&mut body, RTA_SRC, &octets(local));
         let route = self.netlink.ask(RTM_GETROUTE, 0, &body).ok()?.pop()?;
         let (&[_, _, _, _, _, _, _, kind, ..], rest) = route.split_first_chunk::<12>()?;
-        let find = |wanted| attributes(rest).find(|(kind, _)| *kind == wanted).map(|(_, value)| value);
-        let index = u32::from_ne_bytes(*find(RTA_OIF)?.first_chunk()?);
-        (matches!(kind, RTN_UNICAST | RTN_LOCAL) && find(RTA_ENCAP).is_none()).then_some(index)
+        let index = u32::from_ne_bytes(*find(rest, RTA_OIF)?.first_chunk()?);
+        (matches!(kind, RTN_UNICAST | RTN_LOCAL) && find(rest, RTA_ENCAP).is_none()).then_some(index)
     }
 
     fn interface(&mut self, index: u32) -> Option<Arc<Interface>> {
@@ -115,13 +95,6 @@ impl Routes {
         };
         interfaces.entry(index).or_insert_with(read).clone()
     }
-}
-
-/// A kernel without IPsec gives no socket.
-fn has_ipsec() -> bool {
-    Netlink::xfrm()
-        .and_then(|mut it| it.ask(XFRM_MSG_GETPOLICY, DUMP, &[0; 64]))
-        .is_ok_and(|it| !it.is_empty())
 }
 
 const LIFE: Duration = Duration::from_secs(1);
@@ -139,4 +112,3 @@ const RTM_GETLINK: u16 = 18;
 const RTM_GETROUTE: u16 = 26;
 const RTN_UNICAST: u8 = 1;
 const RTN_LOCAL: u8 = 2;
-const XFRM_MSG_GETPOLICY: u16 = 21;

@@ -322,12 +322,17 @@ pub trait Relay: Send + Sync + 'static {
     /// there is no limit.
     fn send_until(&self, until: Instant, except: Exempt);
 
-    /// The number of rules by which the kernel forwards RTP, or the reason why it forwards none.
+    /// The number of rules by which the kernel forwards RTP, or the reason why there is no kernel path.
     ///
     /// # Errors
     /// Only the process relays.
     fn kernel_rules(&self) -> Result<usize, String> {
         Err("this relay has no kernel path".to_owned())
+    }
+
+    /// What on this host keeps the kernel path from forwarding some or all plain streams now.
+    fn kernel_obstacle(&self) -> Option<String> {
+        None
     }
 
     /// Replaces the kernel's rules of an earlier process with those of the entries that are installed now, in one step.

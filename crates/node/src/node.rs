@@ -140,6 +140,11 @@ impl NodeHandle {
         self.parts.site.world.relay.kernel_rules()
     }
 
+    /// What on this host keeps the kernel from forwarding some or all plain streams.
+    pub fn kernel_obstacle(&self) -> Option<String> {
+        self.parts.site.world.relay.kernel_obstacle()
+    }
+
     /// The reason why new calls are not accepted.
     pub fn why_not_ready(&self) -> &'static str {
         let parts = &self.parts;

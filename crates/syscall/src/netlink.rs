@@ -30,6 +30,14 @@ impl Netlink {
         Netlink::open(libc::NETLINK_XFRM)
     }
 
+    /// Opens a socket for nftables and connection tracking.
+    ///
+    /// # Errors
+    /// The kernel has no netfilter, or gives no socket.
+    pub fn netfilter() -> io::Result<Netlink> {
+        Netlink::open(libc::NETLINK_NETFILTER)
+    }
+
     fn open(protocol: i32) -> io::Result<Netlink> {
         let socket = Socket::new(
             Domain::from(libc::AF_NETLINK),
@@ -102,12 +110,24 @@ pub fn attributes(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     })
 }
 
+/// The value of a body's first attribute of a kind.
+pub fn find(body: &[u8], wanted: u16) -> Option<&[u8]> {
+    attributes(body).find(|(kind, _)| kind & !NESTED == wanted).map(|(_, value)| value)
+}
+
+/// The value of a string attribute.
+pub fn find_text(body: &[u8], wanted: u16) -> Option<String> {
+    Some(String::from_utf8_lossy(find(body, wanted)?).trim_end_matches('\0').to_owned())
+}
+
 fn aligned(length: usize) -> usize {
     length.next_multiple_of(4)
 }
 
 /// The flag of a request for all objects of a kind.
 pub const DUMP: u16 = 0x300;
+/// The flag in the kind of an attribute that consists of attributes.
+pub const NESTED: u16 = 0x8000;
 
 const PATIENCE: Duration = Duration::from_secs(1);
 const HEAD: usize = 16;

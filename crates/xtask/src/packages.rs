@@ -13,6 +13,7 @@ pub fn tests() -> Result<(), Failure> {
         ("c++", "g++"),
         ("ip", "iproute2"),
         ("nft", "nftables"),
+        ("iptables-legacy", "iptables"),
         ("ethtool", "ethtool"),
         ("valgrind", "valgrind"),
         ("svmap", "sipvicious"),

@@ -14,6 +14,7 @@ mod t20_dscp;
 mod t20_harness;
 mod t20_hooks;
 mod t20_kernel;
+mod t20_kernel_host;
 mod t20_kernel_packets;
 mod t20_members;
 mod t20_namespaces;

@@ -47,7 +47,13 @@ struct Bench {
 
 impl Bench {
     fn new(is_ipv6: bool, has_kernel: bool, clock: Arc<dyn Clock>) -> Bench {
+        Bench::behind_firewall(is_ipv6, has_kernel, clock, "true")
+    }
+
+    /// `firewall` is a script for the node's host.
+    fn behind_firewall(is_ipv6: bool, has_kernel: bool, clock: Arc<dyn Clock>, firewall: &str) -> Bench {
         let net = Net::build(&["node", "pbx", "carrier"]);
+        net.sh("node", firewall);
         net.join("node", "carrier");
         let (ip, add) = match is_ipv6 {
             true => (["fd00::1", "fd00::2", "fd01::1", "fd01::2", "fd02::2"], "64 nodad"),
@@ -238,9 +244,77 @@ fn t20_both_paths_mark_their_packets() {
     }
 }
 
+#[test]
+fn t20_a_stateless_rule_keeps_only_the_streams_that_it_can_translate_from_the_kernel() {
+    // The node sends from 10.2.0.1 or fd01::1, port 20002, to port 6000. Each rule comes with the families that it translates.
+    let rules = [
+        ("ip", "oif != lo ip saddr 10.2.0.1 ip saddr set 192.0.2.1", [true, false]),
+        ("ip", "ip saddr 10.2.0.2 ip saddr set 192.0.2.1", [false, false]),
+        ("ip", "ip saddr { 10.2.0.1, 10.9.0.1 } ip saddr set 192.0.2.1", [true, false]),
+        ("inet", "ip daddr 10.0.0.0/14 ip daddr != 10.1.0.0/16 ip daddr set 192.0.2.1", [true, false]),
+        ("inet", "ip daddr 10.4.0.0/14 ip daddr set 192.0.2.1", [false, false]),
+        ("inet", "ip6 saddr fd01::/64 ip6 saddr set fd09::1", [false, true]),
+        ("ip6", "ip6 saddr fd03::/64 ip6 saddr set fd09::1", [false, false]),
+        ("inet", "udp sport 20001-20002 udp sport set 7", [true, true]),
+        ("inet", "udp sport > 20002 udp sport set 7", [false, false]),
+        ("inet", "udp sport < 6000 udp sport set 7", [false, false]),
+        ("inet", "udp sport != 6000-20002 udp dport set 7", [false, false]),
+        ("inet", "tcp dport set 7", [false, false]),
+        ("inet", "ip protocol icmp ip saddr set 192.0.2.1", [false, false]),
+        ("inet", "ip ttl set 9 ip dscp set ef; ip6 dscp set ef", [false, false]),
+    ];
+    let mut scripts = rules
+        .map(|(family, rule, expected)| {
+            let chain = format!("type filter hook postrouting priority 0; {rule}");
+            (format!("nft 'table {family} test {{ chain outbound {{ {chain}; }}; }}'"), expected)
+        })
+        .to_vec();
+    let prefixes =
+        "ip6tables-nft -t mangle -A POSTROUTING -s fd01::/64 -j SNPT --src-pfx fd01::/64 --dst-pfx fd09::/64";
+    scripts.push((prefixes.to_owned(), [false, true]));
+    for (script, expected) in scripts {
+        let is_translated = [false, true].map(|is_ipv6| {
+            let bench = Bench::behind_firewall(is_ipv6, true, Arc::new(Frozen), &script);
+            bench.adopt();
+            let has_obstacle = bench.relay.kernel_obstacle().is_some();
+            assert_eq!(bench.relay.kernel_rules(), Ok(if has_obstacle { 0 } else { 2 }), "{script}");
+            has_obstacle
+        });
+        assert_eq!(is_translated, expected, "{script}");
+    }
+}
+
+#[test]
+fn t20_stateful_nat_over_ipv6_keeps_a_stream_from_the_kernel() {
+    let firewall = "ip6tables-nft -t nat -A POSTROUTING -p udp -j SNAT --to fd01::9";
+    let bench = Bench::behind_firewall(true, true, Arc::new(Frozen), firewall);
+    // Before the first packet, connection tracking has no answer.
+    bench.adopt();
+    assert_eq!((bench.relay.kernel_rules(), bench.relay.kernel_obstacle()), (Ok(0), None));
+    bench.send(&frame::build(bench.way, &rtp(8, 1, 1, 160)));
+    assert_eq!(bench.receive().0.ip().to_string(), "fd01::9");
+    bench.adopt();
+    assert_eq!(bench.relay.kernel_rules(), Ok(0));
+    assert!(bench.relay.kernel_obstacle().is_some_and(|reason| reason.contains("media of fd01::1 (NAT)")));
+}
+
 /// The relay's silence timer runs on the real clock here.
 mod timed {
     use super::*;
+
+    #[test]
+    fn t20_packets_that_the_program_passes_on_are_no_obstacle() {
+        for is_ipv6 in [false, true] {
+            let bench = Bench::new(is_ipv6, true, Arc::new(SystemClock::start()));
+            bench.adopt();
+            for sequence in 0..100 {
+                bench.send(&frame::build(bench.way, &rtp(8, sequence, 1, 1_400)));
+                wait::pass(Duration::from_millis(20));
+                assert_eq!(bench.relay.kernel_obstacle(), None);
+            }
+            wait::until("all are relayed", || bench.figures().relayed == 100);
+        }
+    }
 
     #[test]
     fn t20_silence_and_a_moved_peer_are_noticed_behind_a_rule() {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::{Deref, DerefMut};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -25,6 +25,8 @@ pub(super) struct Kernel {
     own: BTreeSet<IpAddr>,
     paid_until: Mutex<BTreeMap<u64, Instant>>,
     rules: AtomicUsize,
+    /// The last result of [`RuleTable::poll_host`].
+    host_revision: AtomicU64,
 }
 
 impl Kernel {
@@ -35,11 +37,16 @@ impl Kernel {
             own,
             paid_until: Mutex::default(),
             rules: AtomicUsize::new(0),
+            host_revision: AtomicU64::new(0),
         }
     }
 
-    pub fn rules(&self) -> Result<usize, String> {
-        lock(&self.forwarder).obstacle().map_or_else(|| Ok(self.rules.load(Ordering::Relaxed)), Err)
+    pub fn rules(&self) -> usize {
+        self.rules.load(Ordering::Relaxed)
+    }
+
+    pub fn obstacle(&self) -> Option<String> {
+        lock(&self.forwarder).obstacle()
     }
 
     pub fn start(&self) {
@@ -50,11 +57,12 @@ impl Kernel {
         *lock(&self.paid_until) = ends;
     }
 
-    /// Gives the kernel the present lease of each address.
+    /// Gives the kernel the present lease of each address, and takes the changes of the host.
     pub fn renew(&self, shared: &Shared) {
         let mut forwarder = lock(&self.forwarder);
         let now = self.clock.now();
         forwarder.renew(&*self.clock, &|local| lease(shared, now, local, self.own.contains(&local)));
+        self.host_revision.store(forwarder.poll_host(now), Ordering::Relaxed);
     }
 }
 
@@ -75,6 +83,8 @@ pub struct Relayed {
     rules: [Option<Box<Rule>>; 2],
     /// Whether its thread may have connected a socket.
     may_be_connected: bool,
+    /// The revision of the host at the last sweep.
+    host_revision: u64,
 }
 
 struct Rule {
@@ -88,7 +98,7 @@ struct Rule {
 
 impl Relayed {
     pub(super) const fn new(session: RelaySession) -> Relayed {
-        Relayed { session, rules: [None, None], may_be_connected: false }
+        Relayed { session, rules: [None, None], may_be_connected: false, host_revision: 0 }
     }
 
     pub(super) const fn note_connected(&mut self) {
@@ -139,6 +149,23 @@ impl Relayed {
         }
     }
 
+    /// Removes the rule of a side, because the process has received a packet of that peer.
+    pub(super) fn withdraw_for_packet(
+        &mut self,
+        shared: &Shared,
+        now: Instant,
+        side: RelaySide,
+        from: SocketAddr,
+    ) {
+        if let Some(kernel) = shared.kernel.get()
+            && let Some(rule) = self.rule(side)
+            && rule.offload.source == from
+        {
+            lock(&kernel.forwarder).missed(now, rule.offload.receiver);
+        }
+        self.withdraw(shared, side);
+    }
+
     /// Removes both rules.
     pub(super) fn withdraw_all(&mut self, shared: &Shared) {
         SIDES.into_iter().for_each(|side| self.withdraw(shared, side));
@@ -171,7 +198,7 @@ impl Relayed {
         if self.has_rule(side) { None } else { self.session.steady(now, side) }
     }
 
-    /// Detects silence, replaces rules whose route or paid time has changed, and gives steady sides one.
+    /// Detects silence, replaces rules whose route, host or paid time has changed, and gives steady sides one.
     pub fn sweep(&mut self, shared: &Shared, now: Instant) {
         match shared.kernel.get() {
             Some(kernel) => self.sweep_with_rules(shared, kernel, now),
@@ -188,10 +215,12 @@ impl Relayed {
         }
         self.session.handle_timeout(now);
         let until = self.paid_until(kernel);
+        let revision = kernel.host_revision.load(Ordering::Relaxed);
+        let has_host_changed = std::mem::replace(&mut self.host_revision, revision) != revision;
         for side in SIDES {
             let is_replaced = self.rule(side).as_ref().is_some_and(|rule| {
                 let has_moved = || lock(&kernel.forwarder).route(now, &rule.offload) != Some(rule.interface);
-                !covers(rule.until, until) || (is_due && has_moved())
+                !covers(rule.until, until) || ((is_due || has_host_changed) && has_moved())
             });
             if is_replaced {
                 self.withdraw(shared, side);

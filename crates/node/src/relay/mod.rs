@@ -337,7 +337,11 @@ impl Relay for SocketRelay {
     }
 
     fn kernel_rules(&self) -> Result<usize, String> {
-        self.shared.kernel_rules().ok_or_else(|| self.no_kernel.clone())?
+        self.shared.kernel_rules().ok_or_else(|| self.no_kernel.clone())
+    }
+
+    fn kernel_obstacle(&self) -> Option<String> {
+        self.shared.kernel_obstacle()
     }
 
     fn adopt_rules(&self) {

@@ -12,6 +12,12 @@ use media::{Offload, Position};
 pub trait RuleTable: Send {
     /// See [`Forwarder::start`].
     fn start(&mut self);
+    /// See [`Forwarder::poll_host`]. A model has no host that changes.
+    fn poll_host(&mut self, _now: Instant) -> u64 {
+        0
+    }
+    /// See [`Forwarder::missed`]. A model sees every packet.
+    fn missed(&mut self, _now: Instant, _receiver: SocketAddr) {}
     /// See [`Forwarder::obstacle`].
     fn obstacle(&self) -> Option<String>;
     /// See [`Forwarder::route`].
@@ -37,6 +43,14 @@ pub trait RuleTable: Send {
 impl RuleTable for Forwarder {
     fn start(&mut self) {
         Forwarder::start(self);
+    }
+
+    fn poll_host(&mut self, now: Instant) -> u64 {
+        Forwarder::poll_host(self, now)
+    }
+
+    fn missed(&mut self, now: Instant, receiver: SocketAddr) {
+        Forwarder::missed(self, now, receiver);
     }
 
     fn obstacle(&self) -> Option<String> {

@@ -76,8 +76,13 @@ impl Shared {
     }
 
     /// See [`env::Relay::kernel_rules`]; `None` without a kernel path.
-    pub fn kernel_rules(&self) -> Option<Result<usize, String>> {
+    pub fn kernel_rules(&self) -> Option<usize> {
         self.kernel.get().map(Kernel::rules)
+    }
+
+    /// See [`env::Relay::kernel_obstacle`].
+    pub fn kernel_obstacle(&self) -> Option<String> {
+        self.kernel.get()?.obstacle()
     }
 
     /// See [`env::Relay::adopt_rules`].

@@ -75,7 +75,7 @@ impl Step<'_> {
     ) -> Option<Transmit> {
         let has_rules = session.has_rules();
         if has_rules && component == Component::Rtp && session.knows(side, from.ip()) {
-            session.withdraw(self.shared, side);
+            session.withdraw_for_packet(self.shared, self.now, side, from);
         }
         let verdict = session.received(self.now, side, component, from, buffer, length);
         if has_rules {
