@@ -92,7 +92,8 @@ impl Lone {
     pub fn has_filter(&self) -> bool {
         let output =
             self.net.command("node", "tc").args(["filter", "show", "dev", "eth0", "ingress"]).output();
-        String::from_utf8_lossy(&output.expect("tc runs").stdout).contains("banyan_relay")
+        // The program may have no name.
+        String::from_utf8_lossy(&output.expect("tc runs").stdout).contains("pref 5060 bpf chain 0 handle")
     }
 }
 

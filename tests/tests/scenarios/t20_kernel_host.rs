@@ -108,16 +108,20 @@ fn t20_the_process_relays_a_stream_that_connection_tracking_translates() {
     let chain = format!(
         "type nat hook postrouting priority 100; ip daddr 10.77.0.2 udp dport 6000 snat to {TRANSLATED}"
     );
-    for command in [
-        format!("nft 'table ip office {{ chain outbound {{ {chain}; }}; }}'"),
-        format!("iptables-nft {iptables}"),
-        format!("iptables-legacy {iptables}"),
+    for (command, is_during_call) in [
+        (format!("nft 'table ip office {{ chain outbound {{ {chain}; }}; }}'"), true),
+        (format!("iptables-nft {iptables}"), true),
+        (format!("iptables-nft {iptables}"), false),
+        (format!("iptables-legacy {iptables}"), false),
     ] {
         let node = start("auto");
-        let mut calls = node.offloaded(1);
-        // The first packet of a flow decides about its translation, and must not be the carrier's.
-        let drop = "type filter hook prerouting priority -300; ip saddr 10.77.0.2 udp sport 6000 notrack";
-        node.net.sh("node", &format!("nft 'table ip early {{ chain inbound {{ {drop}; }}; }}'; {command}"));
+        // The first tracked packet of a flow decides about its translation, and must not be the carrier's.
+        let untracked =
+            "type filter hook prerouting priority -300; ip saddr 10.77.0.2 udp sport 6000 notrack";
+        node.net.sh("node", &format!("nft 'table ip early {{ chain inbound {{ {untracked}; }}; }}'"));
+        let running = is_during_call.then(|| node.offloaded(1));
+        node.net.sh("node", &command);
+        let mut calls = running.unwrap_or_else(|| NumberedCalls::place(&node.net, node.sip(), 1));
         expect_reason(&node, &mut calls, 0, "firewall translates the media of 10.77.0.1 (NAT)");
         expect_translation(&node, &mut calls);
     }
