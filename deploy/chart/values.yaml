@@ -14,6 +14,7 @@ nodes: []
 #   address: 192.0.2.1         # IPv4 or IPv6: where SIP, media and the other nodes reach it
 #   advertise: 203.0.113.1     # behind 1:1 NAT: the public address, for SIP and SDP
 #   settings: ""               # as `settings` below, for this node alone
+#   hooksConf: ""              # as `hooksConf` below, and after it
 
 # Addresses that move between the nodes with their calls. Pods that carry them run as root, with the right to set addresses.
 # Each takes the keys of [[home]] in docs/reference/settings.md, such as advertise, hook and hook_timeout.
@@ -21,6 +22,10 @@ homes: []
 # - name: ams-1
 #   address: 192.0.2.10/32
 #   interface: eth0
+
+# Settings of the hooks in /usr/lib/banyan/hooks, as /etc/banyan/hooks.conf: docs/operate/clouds.md. Put tokens into `env`, from a Secret.
+# The default image has no shell, so these hooks and any other script need an `image` from deploy/hooks.Containerfile.
+hooksConf: ""
 
 # Digest realm and the domain of URIs.
 domain: localhost
@@ -45,7 +50,7 @@ podMonitor:
 # Further files, each Secret or ConfigMap as the folder /etc/banyan/NAME.
 mounts: []
 # - { name: stir, secret: stir-key }
-# - { name: hooks, configMap: banyan-hooks, executable: true }
+# - { name: hooks, configMap: banyan-hooks, executable: true }   # hooks of your own; see `hooksConf` for the image
 
 # Further environment variables, as in a container's `env`.
 env: []

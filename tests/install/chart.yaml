@@ -4,6 +4,7 @@ nodes:
     machine: a
     address: 10.0.0.1
     advertise: 203.0.113.1
+    hooksConf: AWS_ENI=eni-1
     settings: |
       [sip]
       advertise = "sip-1.example.net"
@@ -12,6 +13,8 @@ nodes:
   - { id: 2, machine: b, address: "2001:db8::2", advertise: "2001:db8:1::2" }
 homes:
   - { name: one, address: 10.0.0.21/32, hook: /etc/banyan/hooks/move, hook_timeout: 90s, advertise: 203.0.113.21, nodes: [1] }
+hooksConf: |
+  AWS_REGION=eu-west-1
 tlsSecret: sip-certificate
 apiTokenSecret: api-token
 podMonitor: { tokenSecret: read-token, labels: { release: prometheus } }

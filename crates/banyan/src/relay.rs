@@ -9,6 +9,13 @@ use ebpf::{FilterId, Forwarder};
 use env::Relay as _;
 use node::NodeConfig;
 use node::relay::SocketRelay;
+use rustix::thread::{CapabilitySet, configure_capability_in_ambient_set};
+
+/// Keeps hooks and their clients from inheriting CAP_BPF. Capabilities belong to a thread, so this must precede all other threads.
+pub fn withhold_bpf_from_children() {
+    // It fails only in a kernel that has no such capability.
+    let _ = configure_capability_in_ambient_set(CapabilitySet::BPF, false);
+}
 
 /// Adds the kernel path to a server's relay, and logs why if there is none.
 pub fn with_kernel(relay: SocketRelay, file: &NodeFile, config: &NodeConfig) -> Arc<SocketRelay> {

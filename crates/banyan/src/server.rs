@@ -48,6 +48,7 @@ pub fn server(args: &ServerArgs) -> Result {
         // If the system does not support this, the demo's own cleanup must suffice.
         let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
     }
+    crate::relay::withhold_bpf_from_children();
     let file = load(&args.config)?;
     start_logging(&file);
     let token = token(&file)?;

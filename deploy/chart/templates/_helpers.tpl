@@ -50,6 +50,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- include "banyan.toml" (dict "path" "" "table" $file) | trim -}}
 {{- end }}
 
+{{- /* The hooks.conf of one node. It is a shell script, so the node's own lines override the common ones. */ -}}
+{{- define "banyan.hooksConf" -}}
+{{- list .root.Values.hooksConf .node.hooksConf | compact | join "\n" | trim -}}
+{{- end }}
+
 {{- /* A table as TOML. `toToml` would write the integers of a values file as floats; JSON's other values are TOML too. */ -}}
 {{- define "banyan.toml" -}}
 {{- $path := .path -}}

@@ -11,4 +11,9 @@ data:
   {{- range .Values.nodes }}
   node-{{ int .id }}.toml: |
     {{- include "banyan.file" (dict "root" $ "node" .) | nindent 4 }}
+  {{- $id := int .id }}
+  {{- with include "banyan.hooksConf" (dict "root" $ "node" .) }}
+  hooks-{{ $id }}.conf: |
+    {{- nindent 4 . }}
+  {{- end }}
   {{- end }}

@@ -9,6 +9,17 @@
 {{- $host := trimSuffix (printf ":%s" $port) $api | trimAll "[]" }}
 {{- $host = get (dict "0.0.0.0" "127.0.0.1" "::" "::1") $host | default $host }}
 {{- $scheme := ternary "https" "http" (dig "http" "tls" false $file) }}
+{{- $hooks := list (dig "sip" "tls" "acme" "hook" "" $file) }}
+{{- range $file.home }}{{ $hooks = append $hooks .hook }}{{ end }}
+{{- $hooks = compact $hooks }}
+{{- range $hooks }}
+{{- if and (hasPrefix "/usr/lib/banyan/hooks/" .) (eq $.Values.image.repository "banyan") (not $.Values.image.tag) }}
+{{- fail (printf "the default image has neither %s nor a shell: build deploy/hooks.Containerfile, and name that in `image`" .) }}
+{{- end }}
+{{- end }}
+{{- $hooksConf := include "banyan.hooksConf" (dict "root" $ "node" .) }}
+{{- $setsHomeVariable := false }}
+{{- range $.Values.env }}{{ $setsHomeVariable = or $setsHomeVariable (eq .name "HOME") }}{{ end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -39,6 +50,10 @@ spec:
         kubernetes.io/hostname: {{ .machine | quote }}
       automountServiceAccountToken: false
       enableServiceLinks: false
+      {{- if $hooks }}
+      # A hook leaves a process behind, which the pod's first process must reap.
+      shareProcessNamespace: true
+      {{- end }}
       terminationGracePeriodSeconds: {{ int $.Values.drainSeconds }}
       {{- with $.Values.imagePullSecrets }}
       imagePullSecrets:
@@ -79,6 +94,11 @@ spec:
               valueFrom:
                 secretKeyRef: { name: {{ quote . }}, key: token }
             {{- end }}
+            {{- if and $hooks (not $setsHomeVariable) }}
+            # Hooks keep their locks there, and clients their caches.
+            - name: HOME
+              value: /tmp
+            {{- end }}
             {{- with $.Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -105,6 +125,15 @@ spec:
               subPath: node-{{ int .id }}.toml
             - name: secret
               mountPath: /etc/banyan/secret
+            {{- if $hooks }}
+            - name: tmp
+              mountPath: /tmp
+            {{- end }}
+            {{- if $hooksConf }}
+            - name: files
+              mountPath: /etc/banyan/hooks.conf
+              subPath: hooks-{{ int .id }}.conf
+            {{- end }}
             {{- range $mounts }}
             - name: mount-{{ .name }}
               mountPath: /etc/banyan/{{ .name }}
@@ -118,6 +147,10 @@ spec:
           secret:
             secretName: {{ $.Values.clusterSecret }}
             defaultMode: 0440
+        {{- if $hooks }}
+        - name: tmp
+          emptyDir: {}
+        {{- end }}
         {{- range $mounts }}
         - name: mount-{{ .name }}
           {{- if .secret }}

@@ -41,6 +41,21 @@ fn t20_slow_hooks_run_side_by_side_within_their_time_limits() {
 }
 
 #[test]
+fn t20_a_hook_inherits_the_capability_for_addresses_but_not_that_for_ebpf() {
+    let mut node = Node::new();
+    let homes = home(&node, "hook", 81, "10s", r#"grep CapAmb /proc/self/status > "$0.capabilities""#);
+    node.write_node_file(&(node.default_node_file() + &homes));
+    // As the systemd unit grants them.
+    node.spawn_by(
+        &["setpriv", "--inh-caps=+net_admin,+bpf", "--ambient-caps=+net_admin,+bpf"].map(str::to_owned),
+    );
+    let read = || fs::read_to_string(node.dir().join("hook.capabilities")).unwrap_or_default();
+    wait::until("the hook has run", || read().ends_with('\n'));
+    let net_admin = 1 << 12;
+    assert_eq!(read(), format!("CapAmb:\t{net_admin:016x}\n"));
+}
+
+#[test]
 fn t20_every_node_shows_the_hook_of_every_home() {
     let dir = tempfile::tempdir().expect("a directory");
     let (hook, at) = (dir.path().join("hook"), dir.path().display());

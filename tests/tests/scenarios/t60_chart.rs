@@ -118,6 +118,31 @@ fn t60_the_chart_has_tls_nat_ipv6_mounts_and_metrics() {
 }
 
 #[test]
+fn t60_a_pod_with_a_hook_has_its_settings_a_writable_home_and_an_image_with_a_shell() {
+    let shipped =
+        ["--values", "tests/install/chart.yaml", "--set", "homes[0].hook=/usr/lib/banyan/hooks/aws-route"];
+    let refused = helm(&[&["template", "try", "deploy/chart"], &shipped[..]].concat());
+    let error = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && error.contains("build deploy/hooks.Containerfile"), "{error}");
+
+    let manifests = rendered(&[&shipped[..], &["--set", "image.repository=banyan-hooks"]].concat());
+    let expected = ["AWS_REGION=eu-west-1\n\nAWS_ENI=eni-1\n", "AWS_REGION=eu-west-1\n"];
+    for (manifest, expected) in manifests[3..5].iter().zip(expected) {
+        let pod = manifest.pointer("/spec/template/spec").expect("a pod");
+        let container = &pod["containers"][0];
+        let find = |list: &Value, key: &str, value: &str| {
+            list.as_array().into_iter().flatten().find(|item| item[key] == value).cloned().expect(value)
+        };
+        let settings = find(&container["volumeMounts"], "mountPath", "/etc/banyan/hooks.conf");
+        assert_eq!(manifests[1]["data"][text(&settings, "/subPath")], expected);
+        let home = find(&container["env"], "name", "HOME");
+        let mount = find(&container["volumeMounts"], "mountPath", text(&home, "/value"));
+        assert!(find(&pod["volumes"], "name", text(&mount, "/name"))["emptyDir"].is_object());
+        assert_eq!(pod["shareProcessNamespace"], true);
+    }
+}
+
+#[test]
 fn t60_a_chart_without_machines_says_what_is_missing() {
     let output = helm(&["template", "try", "deploy/chart"]);
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
