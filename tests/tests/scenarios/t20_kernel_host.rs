@@ -9,9 +9,9 @@ use super::t20_kernel::{CAPABILITIES, Lone};
 const TRANSLATED: &str = "10.77.0.99";
 
 /// A node with the resources of [`NumberedCalls`].
-fn start(kernel: &str) -> Lone {
+fn start() -> Lone {
     let mut node = Lone::new();
-    node.start(CAPABILITIES, kernel);
+    node.start(CAPABILITIES, "auto");
     node.apply(&NumberedCalls::resources(&node.net, ""));
     node
 }
@@ -82,7 +82,7 @@ fn translate_without_tracking(node: &Lone) {
 
 #[test]
 fn t20_a_stream_leaves_the_kernel_while_a_stateless_rule_translates_it() {
-    let node = start("auto");
+    let node = start();
     let mut calls = node.offloaded(1);
     translate_without_tracking(&node);
     expect_reason(&node, &mut calls, 0, "chain outbound of table cloud can translate the media of 10.77.0.1");
@@ -94,8 +94,10 @@ fn t20_a_stream_leaves_the_kernel_while_a_stateless_rule_translates_it() {
 
 #[test]
 fn t20_a_forced_kernel_path_bypasses_nat_with_a_warning() {
-    let node = start("on");
+    let mut node = Lone::new();
     translate_without_tracking(&node);
+    node.start(CAPABILITIES, "on");
+    node.apply(&NumberedCalls::resources(&node.net, ""));
     let mut calls = node.offloaded(1);
     expect_forwarding(&node, &mut calls, 2);
     assert!(log(&node).contains("the kernel forwards it nevertheless"));
@@ -114,7 +116,7 @@ fn t20_the_process_relays_a_stream_that_connection_tracking_translates() {
         (format!("iptables-nft {iptables}"), false),
         (format!("iptables-legacy {iptables}"), false),
     ] {
-        let node = start("auto");
+        let node = start();
         // The first tracked packet of a flow decides about its translation, and must not be the carrier's.
         let untracked =
             "type filter hook prerouting priority -300; ip saddr 10.77.0.2 udp sport 6000 notrack";
@@ -129,7 +131,7 @@ fn t20_the_process_relays_a_stream_that_connection_tracking_translates() {
 
 #[test]
 fn t20_nat_of_other_traffic_leaves_the_streams_in_the_kernel() {
-    let node = start("auto");
+    let node = start();
     // As Docker and kube-proxy do.
     node.net.sh(
         "node",
@@ -144,7 +146,7 @@ fn t20_nat_of_other_traffic_leaves_the_streams_in_the_kernel() {
 
 #[test]
 fn t20_an_earlier_tc_filter_is_named_until_it_is_gone() {
-    let node = start("auto");
+    let node = start();
     let mut calls = node.offloaded(1);
     node.net
         .sh("node", "tc filter add dev eth0 ingress pref 1 bpf bytecode '1,6 0 0 4294967295' classid 1:1");
@@ -157,7 +159,7 @@ fn t20_an_earlier_tc_filter_is_named_until_it_is_gone() {
 
 #[test]
 fn t20_a_filter_that_takes_one_direction_leaves_the_other_in_the_kernel() {
-    let node = start("auto");
+    let node = start();
     let mut calls = node.offloaded(1);
     let pbx = node.net.address("pbx");
     node.net.sh(
@@ -172,7 +174,7 @@ fn t20_a_filter_that_takes_one_direction_leaves_the_other_in_the_kernel() {
 
 #[test]
 fn t20_a_tcx_program_that_takes_the_packets_is_noticed() {
-    let node = start("auto");
+    let node = start();
     let mut calls = node.offloaded(1);
     let output = node.net.command("node", "python3").args(["-c", ATTACH_TCX]).output().expect("python3 runs");
     // Linux has tcx since 6.6.
@@ -185,7 +187,7 @@ fn t20_a_tcx_program_that_takes_the_packets_is_noticed() {
 
 #[test]
 fn t20_a_removed_filter_is_attached_again() {
-    let node = start("auto");
+    let node = start();
     let mut calls = node.offloaded(1);
     node.net.sh("node", "tc filter delete dev eth0 ingress pref 5060");
     calls.talk_while(|| !node.has_filter());
@@ -196,7 +198,7 @@ fn t20_a_removed_filter_is_attached_again() {
 
 #[test]
 fn t20_a_filter_that_the_kernel_refuses_is_attached_once_that_is_possible() {
-    let node = start("auto");
+    let node = start();
     // All filters of one preference must be of one kind.
     node.net.sh(
         "node",
