@@ -34,7 +34,7 @@ use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
-pub use death_notice::DeathNotice;
+pub use death_notice::{DeathNotice, NoticeSubject};
 pub use identity::{Certificates, ClusterKey, Identity, IdentityError, NodeName};
 pub use refusal::Refusal;
 

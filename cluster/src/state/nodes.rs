@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use trunk::Name;
 
 use super::version::SECOND;
-use super::{APPLY_VERSION, Delta, State};
+use super::{APPLY_VERSION, Delta, State, Version};
 use crate::command::{Batch, Boot, Booted, Command, DrainedUntil, NodePlacement, Refused, Verdict};
 
 /// A node of the cluster.
@@ -43,6 +43,18 @@ pub struct Node {
     /// Whether it is out of disk, files or memory, and takes no calls. A snapshot has this in a section of its own.
     #[serde(skip)]
     pub exhausted: bool,
+}
+
+impl Node {
+    /// The random nonce of its current incarnation's `Boot`.
+    pub(crate) fn boot_nonce(&self) -> u64 {
+        self.nonce
+    }
+
+    /// The newest version that its program knows.
+    pub(crate) fn supported_version(&self) -> Version {
+        Version(self.supports)
+    }
 }
 
 impl State {

@@ -110,6 +110,8 @@ gates! {
         restricts_targets
     }
     FIFTH {
+        /// Whether death notices have the nonce of the boot. It applies to a node's program, not to the cluster.
+        has_notice_nonces,
         /// Whether the time of each trunk's last emergency call is kept, so that a callback may exceed its limits.
         admits_callbacks,
         /// Whether `Command::Connections` can be proposed.

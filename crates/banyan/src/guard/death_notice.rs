@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use call::{Incarnation, NodeId};
-use cluster::link::DeathNotice;
+use cluster::link::{DeathNotice, NoticeSubject};
 use node::NodeHandle;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -21,13 +20,11 @@ use crate::failure::{Failure, Result};
 /// Sends the notice to all peers, retrying until a deadline.
 #[allow(clippy::disallowed_methods)] // a guard lives in real time
 pub(super) fn tell(life: &Life) {
-    let notice =
-        DeathNotice { node: NodeId(life.node), incarnation: Incarnation(life.incarnation) }.seal(&life.key);
     let deadline = Instant::now() + TELL_MAX;
     let told = life.peers.iter().map(|peer| {
-        let peer = *peer;
+        let (peer, notices) = (*peer, life.notices.clone());
         thread::spawn(move || {
-            while tell_one(peer, &notice).is_err() && Instant::now() < deadline {
+            while !notices.iter().any(|notice| tell_one(peer, notice).is_ok()) && Instant::now() < deadline {
                 thread::sleep(TELL_AGAIN);
             }
         })
@@ -71,25 +68,34 @@ pub(crate) async fn hear(listener: TcpListener, key: [u8; 32], node: NodeHandle)
             if !matches!(read, Ok(Ok(_))) {
                 return;
             }
-            match DeathNotice::open(&key, &sealed) {
-                Some(DeathNotice { node: dead, incarnation }) => {
-                    let life = incarnation.0;
-                    let is_news = |state: &cluster::State| {
-                        state.node(dead).is_some_and(|it| it.alive && it.incarnation == incarnation)
-                    };
-                    if node.cluster().read(is_news) {
-                        tracing::warn!(node = %dead, incarnation = life, "its guard says that its process has ended");
-                    } else {
-                        tracing::info!(node = %dead, incarnation = life, "its process has ended, as it had said");
-                    }
-                    node.cluster().died(dead, incarnation);
-                    // Without this acknowledgement the guard sends the notice again.
-                    let _ = stream.write_all(&[1]).await;
-                }
-                None => tracing::warn!("somebody without the cluster's key says that a process has ended"),
+            let Some(notice) = DeathNotice::open(&key, &sealed) else {
+                tracing::warn!("somebody without the cluster's key says that a process has ended");
+                return;
+            };
+            if receive(&node, notice) != NoticeSubject::Unknown {
+                // Without this acknowledgement the guard sends the notice again.
+                let _ = stream.write_all(&[1]).await;
             }
         });
     }
+}
+
+/// Reports the death to the cluster, if the notice is about a current process of it.
+fn receive(node: &NodeHandle, notice: DeathNotice) -> NoticeSubject {
+    let DeathNotice { node: dead, incarnation, .. } = notice;
+    let (subject, is_alive) =
+        node.cluster().read(|state| (notice.subject(state), state.is_alive(dead, incarnation)));
+    if subject != NoticeSubject::Current {
+        tracing::debug!(node = %dead, incarnation = incarnation.0, ?subject, "a death notice is ignored");
+        return subject;
+    }
+    if is_alive {
+        tracing::warn!(node = %dead, incarnation = incarnation.0, "its guard says that its process has ended");
+    } else {
+        tracing::info!(node = %dead, incarnation = incarnation.0, "its process has ended, as it had said");
+    }
+    node.cluster().died(dead, incarnation);
+    subject
 }
 
 const TELL_MAX: Duration = Duration::from_secs(5);
@@ -104,17 +110,18 @@ mod tests {
     use std::net::TcpListener as Listener;
 
     #[test]
-    fn peers_are_told_until_they_have_answered() {
+    fn a_peer_gets_each_form_in_turn_until_it_acknowledges_one() {
         let listener = Listener::bind("127.0.0.1:0").expect("bind");
         let peer = listener.local_addr().expect("bound");
-        let life = Life { node: 3, incarnation: 9, key: [7; 32], peers: [peer].into() };
+        let notices = vec![vec![1; DeathNotice::LEN], vec![2; DeathNotice::LEN]];
+        let life = Life { notices, peers: [peer].into() };
         let hearer = thread::spawn(move || {
             let mut heard = Vec::new();
-            for answer in [false, true] {
+            for answer in [false, false, false, true] {
                 let (mut stream, _) = listener.accept().expect("it comes");
                 let mut sealed = [0; DeathNotice::LEN];
                 stream.read_exact(&mut sealed).expect("it speaks");
-                heard.push(DeathNotice::open(&[7; 32], &sealed));
+                heard.push(sealed[0]);
                 if answer {
                     stream.write_all(&[1]).expect("it listens");
                 }
@@ -122,7 +129,6 @@ mod tests {
             heard
         });
         tell(&life);
-        let said = Some(DeathNotice { node: NodeId(3), incarnation: Incarnation(9) });
-        assert_eq!(hearer.join().expect("no panic"), [said, said]);
+        assert_eq!(hearer.join().expect("no panic"), [1, 2, 1, 2]);
     }
 }

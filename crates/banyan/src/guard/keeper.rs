@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use cluster::link::DeathNotice;
 use env::{Addresses, BoxFuture, Clock, HookAction, HookState, Keeping};
 use machine::Instant;
 use node::{NodeHandle, SystemClock};
@@ -110,12 +111,13 @@ impl Keeper {
             let own = cluster.node();
             let members = cluster.status().members;
             let others = members.iter().filter(|member| member.node != own);
-            self.live(Life {
-                node: own.0,
-                incarnation: cluster.booted().incarnation.0,
-                key,
-                peers: others.filter_map(|member| member.at).collect(),
-            });
+            let forms = cluster.read(|state| DeathNotice::forms(state, own));
+            // If another process has booted with this id, the notices in the state are for that one.
+            let notices = forms.iter().filter(|notice| notice.incarnation == cluster.booted().incarnation);
+            let notices: Vec<_> = notices.map(|notice| notice.seal(&key).to_vec()).collect();
+            if !notices.is_empty() {
+                self.live(Life { notices, peers: others.filter_map(|member| member.at).collect() });
+            }
             tokio::time::sleep(MEMBERS_AGAIN).await;
         }
     }

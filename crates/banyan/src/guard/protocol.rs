@@ -22,12 +22,8 @@ pub(super) enum Order {
 /// The server incarnation that a guard watches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Life {
-    /// The node's id.
-    pub(super) node: u64,
-    /// Its incarnation.
-    pub(super) incarnation: u32,
-    /// The key that seals the death notice.
-    pub(super) key: [u8; 32],
+    /// Its sealed death notice, in each form that a recipient may need.
+    pub(super) notices: Vec<Vec<u8>>,
     /// The recipients of the notice.
     pub(super) peers: BTreeSet<SocketAddr>,
 }
