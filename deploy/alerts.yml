@@ -179,6 +179,16 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: the client certificate {{ $labels.name }} ends within a week"
+      - alert: BanyanClusterCertificateExpires
+        expr: banyan_certificate_expiry_seconds{setting=~"cluster.+"} - time() < 30 * 86400
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.setting }} expires within 30 days, and then nodes can't connect"
+      - alert: BanyanPeerCaExpires
+        expr: banyan_certificate_expiry_seconds{setting=~"sip.tls.ca|sip.tls.client_ca|sip.stir.authorities"} - time() < 7 * 86400
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: a CA in {{ $labels.setting }} expires within a week"
       - alert: BanyanCertificateIsNotRenewed
         expr: max(banyan_certificate_orders_failing) > 2
         for: 1h

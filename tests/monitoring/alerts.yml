@@ -125,6 +125,27 @@ tests:
             exp_annotations:
               summary: "a: the client certificate carrier ends within a week"
 
+  # The cluster's CA is valid for 30 days and ten minutes, and a CA of SIP clients for seven days and ten minutes.
+  - interval: 1m
+    input_series:
+      - { series: 'banyan_certificate_expiry_seconds{instance="a",setting="cluster.ca"}', values: '2592600x30' }
+      - { series: 'banyan_certificate_expiry_seconds{instance="a",setting="sip.tls.client_ca"}', values: '605400x30' }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: BanyanClusterCertificateExpires, exp_alerts: [] }
+      - eval_time: 11m
+        alertname: BanyanClusterCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, setting: cluster.ca }
+            exp_annotations:
+              summary: "a: cluster.ca expires within 30 days, and then nodes can't connect"
+      - { eval_time: 10m, alertname: BanyanPeerCaExpires, exp_alerts: [] }
+      - eval_time: 11m
+        alertname: BanyanPeerCaExpires
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, setting: sip.tls.client_ca }
+            exp_annotations:
+              summary: "a: a CA in sip.tls.client_ca expires within a week"
+
   # Prometheus' clock begins at 0: this certificate ends after seven days and ten minutes. Three orders for its successor fail.
   - interval: 1m
     input_series:

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 
@@ -45,8 +46,20 @@ impl Authority {
         self.issue_for(file, names, vec![ExtendedKeyUsagePurpose::ServerAuth])
     }
 
+    /// A certificate for one name that expires in so many days, or has expired if that is negative.
+    ///
+    /// # Panics
+    /// When the file can't be written.
+    #[allow(clippy::disallowed_methods)] // real nodes compare it with real time
+    pub fn issue_expiring(&self, file: &str, name: &str, days: i64) -> PathBuf {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is set");
+        let mut params = CertificateParams::new([name.to_owned()]).expect("a name");
+        let expiry = Duration::from_secs(now.as_secs().saturating_add_signed(days * 86_400));
+        params.not_after = rcgen::date_time_ymd(1970, 1, 1) + expiry;
+        self.sign(file, &params)
+    }
+
     fn issue_for(&self, file: &str, names: &[&str], usages: Vec<ExtendedKeyUsagePurpose>) -> PathBuf {
-        let key = KeyPair::generate().expect("a key");
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let mut params = CertificateParams::new(names).expect("names");
         params.distinguished_name.push(DnType::CommonName, file);
@@ -58,6 +71,11 @@ impl Authority {
                 .custom_extensions
                 .push(rcgen::CustomExtension::from_oid_content(&[1, 3, 6, 1, 5, 5, 7, 1, 26], list));
         }
+        self.sign(file, &params)
+    }
+
+    fn sign(&self, file: &str, params: &CertificateParams) -> PathBuf {
+        let key = KeyPair::generate().expect("a key");
         let own = params.signed_by(&key, &self.issuer).expect("it signs").pem();
         let path = self.dir.join(file);
         fs::write(&path, own + &key.serialize_pem()).expect("a certificate");

@@ -15,6 +15,9 @@ pub enum Refusal {
         "it and we are not of one cluster; is secret_file (or ca) the same on both, and is it the node it should be?"
     )]
     Stranger,
+    /// A certificate of either side is outside its validity period.
+    #[error("its or our cluster.certificate has expired or is not valid yet; renew it, or correct the clock")]
+    Expired,
     /// It, or we, do not know the other as a member.
     #[error("one of us does not count the other among its peers (yet)")]
     NotPeer,
@@ -46,7 +49,7 @@ impl Refusal {
     pub(super) const fn code(self) -> VarInt {
         VarInt::from_u32(match self {
             Refusal::Stopped => 0,
-            Refusal::Stranger => 1,
+            Refusal::Stranger | Refusal::Expired => 1,
             // To a node of the first release it is the same.
             Refusal::NotPeer | Refusal::Removed { .. } => 2,
             Refusal::Twin => 3,
@@ -59,7 +62,7 @@ impl Refusal {
 
     /// Whether the dialling node is foreign to the cluster. One that stopped or timed out may well be a member.
     pub(super) const fn is_of_stranger(self) -> bool {
-        matches!(self, Refusal::Stranger | Refusal::Version | Refusal::Protocol)
+        matches!(self, Refusal::Stranger | Refusal::Expired | Refusal::Version | Refusal::Protocol)
     }
 
     /// The reason phrase that is sent with the close code.
@@ -117,6 +120,7 @@ fn transport(code: u64) -> Refusal {
         // CONNECTION_REFUSED: too many at once.
         2 => Refusal::Silent,
         NO_APPLICATION_PROTOCOL | PROTOCOL_VERSION => Refusal::Version,
+        CERTIFICATE_EXPIRED => Refusal::Expired,
         0x100..0x200 => Refusal::Stranger,
         _ => Refusal::Protocol,
     }
@@ -127,6 +131,7 @@ const REMOVED: &str = "removed; next id ";
 const NO_APPLICATION_PROTOCOL: u64 = 0x100 + 120;
 /// RFC 8446 §6.2.
 const PROTOCOL_VERSION: u64 = 0x100 + 70;
+const CERTIFICATE_EXPIRED: u64 = 0x100 + 45;
 
 #[cfg(test)]
 mod tests {
@@ -141,6 +146,7 @@ mod tests {
         for alert in [48, 51, 116] {
             assert_eq!(transport(0x100 + alert), Refusal::Stranger);
         }
+        assert_eq!(transport(0x100 + 45), Refusal::Expired);
         assert_eq!(transport(0x100 + 120), Refusal::Version);
         // RFC 9000 §20.1: PROTOCOL_VIOLATION 0x0a, APPLICATION_ERROR 0x0c.
         assert_eq!(transport(0x0a), Refusal::Protocol);

@@ -25,6 +25,7 @@ mod hooks;
 mod https;
 mod imports;
 mod in_memory;
+mod keys;
 mod large;
 mod lists;
 mod live;

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::access::Caller;
+use crate::keys::{self, KeyRow};
 use crate::problem::Problem;
 
 /// A node whose last report is older than this is considered silent.
@@ -26,7 +27,7 @@ const FRESH: Duration = Duration::from_secs(3);
 /// The status of a node.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct NodeRow {
-    id: u64,
+    pub(crate) id: u64,
     pub(crate) name: Option<String>,
     /// ready, not ready, silent, draining, drained, stopped or dead
     pub(crate) state: &'static str,
@@ -117,6 +118,8 @@ pub(crate) struct Status {
     moves: Vec<Move>,
     /// Groups of a few nodes that keep calls, where `cluster.shard_size` is set
     pub(crate) shards: Vec<ShardRow>,
+    /// The certificates and secrets of each node, with their warnings
+    pub(crate) keys: Vec<KeyRow>,
 }
 
 /// A group of a few nodes that keeps calls.
@@ -233,6 +236,7 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         nodes: rows(node),
         moves: node.cluster().read(moves),
         shards: node.cluster().read(shards),
+        keys: keys::rows(node),
     }
 }
 

@@ -177,6 +177,11 @@ fn of_members(status: &Status) -> Vec<Alert> {
         };
         alerts.push(alert(level, "node", Some(node.name.as_deref().unwrap_or_default()), node.state));
     }
+    for keys in &status.keys {
+        let name =
+            status.nodes.iter().find(|node| node.id == keys.node).and_then(|node| node.name.as_deref());
+        alerts.extend(keys.warnings.iter().map(|warning| alert(warning.level, "node", name, &warning.what)));
+    }
     alerts
 }
 

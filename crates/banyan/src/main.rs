@@ -20,6 +20,7 @@ mod explain;
 mod failure;
 mod guard;
 mod imports;
+mod keys;
 mod ladder;
 mod load;
 mod members;

@@ -71,6 +71,7 @@ fn status(client: &Client, format: Format) -> Result {
                     output::table(moves, MOVES)
                 ));
             }
+            print_keys(status.get("keys").and_then(Value::as_array).map_or(&[], Vec::as_slice));
         }
         Format::Json => output::item("nodes", &status, format, COLUMNS)?,
         Format::Csv | Format::Toml => output::list("nodes", &nodes, format, COLUMNS)?,
@@ -89,6 +90,21 @@ fn say_problems(nodes: &[Value]) {
     }
     if !lines.is_empty() {
         say(&lines);
+    }
+}
+
+/// Prints the warnings about the nodes' certificates and secrets.
+fn print_keys(rows: &[Value]) {
+    let mut warnings = String::new();
+    for row in rows {
+        let node = row.get("node").and_then(Value::as_u64).unwrap_or_default();
+        let listed = row.get("warnings").and_then(Value::as_array).into_iter().flatten();
+        for what in listed.filter_map(|warning| warning.get("what")?.as_str()) {
+            warnings += &format!("\nwarning: node {node}: {what}");
+        }
+    }
+    if !warnings.is_empty() {
+        say(&warnings);
     }
 }
 

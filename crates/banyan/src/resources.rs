@@ -12,6 +12,7 @@ use trunk::settings::PortRange;
 use crate::cli::{ApplyArgs, Format, GetArgs};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
+use crate::keys::CertificateFile;
 use crate::output::{self, Column, say};
 use crate::records::records;
 use crate::report::Report;
@@ -25,7 +26,7 @@ pub fn check(files: &[PathBuf], report: Report) -> Result {
         if checked.node.is_none() && checked.resources.is_empty() {
             return Err(nothing_in(&sources));
         }
-        checked.problems.extend(sources.iter().filter_map(certificates));
+        checked.problems.extend(sources.iter().flat_map(certificates));
         checked.problems.extend(sources.iter().flat_map(tls_contacts));
         let folder = checked.node.as_ref().map(NodeFile::prompts);
         checked.problems.extend(folder.iter().flat_map(|folder| prompts(&sources, folder)));
@@ -86,15 +87,26 @@ fn capacities(node: &NodeFile) -> Vec<String> {
     std::iter::once(own).chain(homes).map(line).collect()
 }
 
-/// Checks the certificate that a node file names.
-fn certificates(source: &Source) -> Option<Problem> {
-    let (node, _) = config::read_node(source).ok()?;
-    let (severity, key, words) = match crate::tls::check(node.sip.tls.as_ref()?) {
-        Ok(said) => (Severity::Warning, "certificate", said?),
-        Err(mistake) => (Severity::Error, mistake.key, mistake.words),
-    };
-    let found = config::problem_at(source, &["sip", "tls", key], words)?;
-    Some(Problem { severity, ..found })
+/// Checks the certificates that a node file names.
+fn certificates(source: &Source) -> Vec<Problem> {
+    let Ok((node, _)) = config::read_node(source) else { return Vec::new() };
+    let mut problems = Vec::new();
+    let mut files = CertificateFile::read_at_start(&node);
+    match node.sip.tls.as_ref().map(crate::tls::check) {
+        Some(Ok(sip)) => files.extend(sip),
+        Some(Err(mistake)) => {
+            let found = config::problem_at(source, &["sip", "tls", mistake.key], mistake.words);
+            problems.extend(found.map(|problem| Problem { severity: Severity::Error, ..problem }));
+        }
+        None => {}
+    }
+    let now = env::Clock::wall(&node::SystemClock::start());
+    for file in files {
+        let path: Vec<&str> = file.setting.split('.').take(3).collect();
+        let found = file.warning(now).and_then(|warning| config::problem_at(source, &path, warning.text));
+        problems.extend(found.map(|problem| Problem { severity: Severity::Warning, ..problem }));
+    }
+    problems
 }
 
 /// Checks that the certificate of a node file covers its Contacts.

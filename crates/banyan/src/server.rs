@@ -25,6 +25,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use crate::cli::ServerArgs;
 use crate::failure::{Failure, Result};
 use crate::guard::{self, Keeper, Place, Program};
+use crate::keys::Monitor;
 use crate::resources::read;
 use crate::systemd;
 use crate::tls::Certificates;
@@ -70,6 +71,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let mut signals = Signals::new(certificates.clone())?;
     let key = cluster_key(file)?;
     config.cluster = cluster(file, key.as_ref())?;
+    let monitor = Monitor::new(file, certificates.clone(), env::Clock::wall(&*clock));
     config.first_id = env::Clock::wall(&*clock).0.unsigned_abs();
     check_files(&mut config);
     if let Some(cluster) = &file.cluster {
@@ -107,6 +109,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
         started = Node::start(world, config) => started.map_err(|error| Failure::No(error.to_string()))?,
     };
     signals.orders = crate::orders::start(&node, file, certificates.as_ref(), clock.clone())?;
+    monitor.start(node.clone()).await;
     let _ = seat.set(node.clone());
     watch(&node, file);
     crate::recordings::tend(&node);

@@ -9,9 +9,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use config::NodeFile;
 use config::node::{AcmeSection, TlsSection};
 use node::SystemClock;
-use transport::{Authorities, Tls, TlsError, TlsFiles, Validity};
+use transport::{Authorities, Tls, TlsError, TlsFiles};
 
 use crate::failure::{Failure, Result};
+use crate::keys::CertificateFile;
 
 /// A node's certificate, and where it is read anew. Clones are the same.
 #[derive(Clone)]
@@ -21,6 +22,7 @@ pub struct Certificates {
     https: api::Https,
     /// The latest certificate from the CA; initially a self-signed one.
     given: Arc<Mutex<Option<Own>>>,
+    in_use: Arc<Mutex<Vec<CertificateFile>>>,
 }
 
 /// A certificate and its key, in PEM form.
@@ -45,8 +47,19 @@ impl Certificates {
         let tls = Tls::new(&read, clock).map_err(|error| Failure::No(error.to_string()))?;
         let https = api::Https::new(&read.certificate, &read.key);
         let https = https.map_err(|error| Failure::No(format!("sip.tls: {error}")))?;
-        ends_soon(&tls).into_iter().for_each(|words| tracing::warn!("{words}"));
-        Ok(Some(Certificates { files: files.clone(), tls, https, given: Arc::new(Mutex::new(given)) }))
+        let in_use = Arc::new(Mutex::new(CertificateFile::of_sip(&read, files.acme.is_some())));
+        Ok(Some(Certificates {
+            files: files.clone(),
+            tls,
+            https,
+            given: Arc::new(Mutex::new(given)),
+            in_use,
+        }))
+    }
+
+    /// The validity periods of the files that new connections use.
+    pub fn in_use(&self) -> Vec<CertificateFile> {
+        self.in_use.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// For the node.
@@ -68,7 +81,6 @@ impl Certificates {
                 tracing::info!(
                     "SIGHUP: the files of [sip.tls] were read again and count for new connections; those that stand go on"
                 );
-                ends_soon(&self.tls).into_iter().for_each(|words| tracing::warn!("{words}"));
             }
             Err(Mistake { words, .. }) => {
                 tracing::error!("SIGHUP: {words}; what was read before stays in use");
@@ -92,6 +104,8 @@ impl Certificates {
 
     fn replace(&self, read: &TlsFiles) -> std::result::Result<(), Mistake> {
         self.tls.replace(read)?;
+        *self.in_use.lock().unwrap_or_else(PoisonError::into_inner) =
+            CertificateFile::of_sip(read, self.files.acme.is_some());
         // The same files were just taken.
         self.https.replace(&read.certificate, &read.key).map_err(|error| TlsError::from(error).into())
     }
@@ -111,14 +125,16 @@ impl From<TlsError> for Mistake {
     }
 }
 
-/// Validates the files that a node file names, without keeping them. Returns a warning if the certificate expires soon.
+/// Validates the files that a node file names, without keeping them. Returns their validity periods.
 ///
 /// # Errors
 /// The first file that can't be used.
-pub fn check(files: &TlsSection) -> std::result::Result<Option<String>, Mistake> {
+pub fn check(files: &TlsSection) -> std::result::Result<Vec<CertificateFile>, Mistake> {
     let external = files.acme.as_ref().and_then(external_account);
     external.map_or(Ok(()), |it| it.check()).map_err(|words| Mistake { key: "acme", words })?;
-    Ok(ends_soon(&Tls::new(&load(files)?, Arc::new(SystemClock::start()))?))
+    let read = load(files)?;
+    Tls::new(&read, Arc::new(SystemClock::start()))?;
+    Ok(CertificateFile::of_sip(&read, files.acme.is_some()))
 }
 
 /// A warning for each host in our Contacts over TLS that the certificate does not cover.
@@ -139,24 +155,6 @@ pub fn uncovered_contacts(file: &NodeFile) -> Vec<String> {
 pub fn external_account(section: &AcmeSection) -> Option<acme::ExternalAccount> {
     Some(acme::ExternalAccount { id: section.eab_id.clone()?, key_file: section.eab_key_file.clone()? })
 }
-
-/// A warning if the certificate expires soon.
-fn ends_soon(tls: &Tls) -> Option<String> {
-    let (Validity { starts, ends: expires }, now) =
-        (tls.validity()?, env::Clock::wall(&SystemClock::start()));
-    let date = expires.to_rfc3339();
-    let date = date.split('T').next()?;
-    match expires.0 - now.0 {
-        ..0 => Some(format!("sip.tls.certificate has expired on {date}; nobody who verifies it connects")),
-        left if left < SOON_MS.min((expires.0 - starts.0) / 6) => {
-            Some(format!("sip.tls.certificate expires on {date}; renew it, then send SIGHUP"))
-        }
-        _ => None,
-    }
-}
-
-/// Certificates are renewed with a third of their lifetime left. This, or a sixth of a short one, is overdue.
-const SOON_MS: i64 = 14 * 86_400_000;
 
 /// Reads the files.
 ///

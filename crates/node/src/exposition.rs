@@ -36,6 +36,7 @@ impl Parts {
         self.write_retention(&mut out);
         self.reporter.hooks.write_metrics(&mut out);
         self.reporter.health.write_metrics(&mut out);
+        self.reporter.keys.write_metrics(&mut out);
         out
     }
 

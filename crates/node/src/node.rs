@@ -267,6 +267,16 @@ impl NodeHandle {
         self.parts.reporter.hooks.all()
     }
 
+    /// Publishes the state of this node's certificates and secrets.
+    pub fn set_key_report(&self, report: crate::KeyReport) {
+        self.parts.reporter.keys.set_own(report);
+    }
+
+    /// The last such report of each node that has sent one.
+    pub fn key_reports(&self) -> BTreeMap<NodeId, crate::KeyReport> {
+        self.parts.reporter.keys.all()
+    }
+
     /// The number of calls on this node.
     pub fn calls(&self) -> usize {
         self.parts.calls.len()

@@ -71,6 +71,7 @@ mod t60_chart;
 mod t60_examples;
 mod t60_home_keys;
 mod t60_import;
+mod t60_keys;
 mod t60_nine;
 mod t60_node_file;
 mod t60_own_carrier;

@@ -4,6 +4,7 @@ mod addresses;
 pub(crate) mod clocks;
 pub(crate) mod health;
 pub(crate) mod hooks;
+pub(crate) mod keys;
 pub(crate) mod reachability;
 pub(crate) mod report;
 pub(crate) mod traces;

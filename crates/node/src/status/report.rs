@@ -23,6 +23,7 @@ use crate::status::addresses::{self, ADDRESSES};
 use crate::status::clocks::Clocks;
 use crate::status::health::{HEALTH, HealthReports};
 use crate::status::hooks::{HOOKS, Hooks};
+use crate::status::keys::{KEYS, KeyReports};
 use crate::status::traces::{SOUND, TRACE, TRACED, Traces};
 use crate::takeover::home_keeper::HomeKeeper;
 
@@ -91,6 +92,7 @@ pub(crate) struct Reporter {
     pub(crate) traces: Arc<Traces>,
     pub(crate) hooks: Hooks,
     pub(crate) health: HealthReports,
+    pub(crate) keys: KeyReports,
 }
 
 impl Reporter {
@@ -99,7 +101,8 @@ impl Reporter {
         let traces = Arc::new(Traces::new(site.clone()));
         let hooks = Hooks::new(site.clone());
         let health = HealthReports::new(site.clone());
-        Reporter { site, calls, keeper, reports: Mutex::default(), traces, hooks, health }
+        let keys = KeyReports::new(site.clone());
+        Reporter { site, calls, keeper, reports: Mutex::default(), traces, hooks, health, keys }
     }
 
     /// Sends the report periodically. Never returns.
@@ -110,7 +113,7 @@ impl Reporter {
         loop {
             let now = self.site.now();
             let report = self.own_report(now.since(began));
-            let frames = [Some(write(&report)), self.hooks.frame(), self.health.frame()];
+            let frames = [Some(write(&report)), self.hooks.frame(), self.health.frame(), self.keys.frame()];
             let own = self.site.cluster.node();
             lock(&self.reports).heard.insert(own, (report, now));
             let others = self.site.cluster.read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
@@ -261,6 +264,7 @@ impl Reporter {
             Some((&DEPART, _)) => self.keeper.depart(),
             Some((&HEALTH, rest)) => self.health.receive(from, rest),
             Some((&HOOKS, rest)) => self.hooks.receive(from, rest),
+            Some((&KEYS, rest)) => self.keys.receive(from, rest),
             Some((&what @ (TRACE | SOUND), rest)) => {
                 let Some(answer) = self.traces.question(what, rest) else { return };
                 let site = self.site.clone();

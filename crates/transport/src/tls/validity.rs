@@ -1,6 +1,8 @@
 //! A certificate's validity period (RFC 5280 §4.1.2.5) and usage (§4.2.1.12), which rustls checks but does not expose.
 
 use machine::WallTime;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 use x509_parser::certificate::X509CertificateParser;
 use x509_parser::nom::Parser as _;
 
@@ -14,6 +16,14 @@ pub struct Validity {
 }
 
 impl Validity {
+    /// Those of the certificates in a PEM file. What cannot be parsed is skipped.
+    pub fn of_pem(pem: &[u8]) -> Vec<Validity> {
+        CertificateDer::pem_slice_iter(pem)
+            .map_while(Result::ok)
+            .filter_map(|der| Validity::of(&der))
+            .collect()
+    }
+
     /// That of a DER certificate; `None` if the certificate cannot be parsed.
     pub(super) fn of(certificate: &[u8]) -> Option<Validity> {
         let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);

@@ -1,0 +1,51 @@
+//! The certificates and secrets of the nodes, as part of the cluster's status.
+
+use node::NodeHandle;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// The keys of a node, as it last reported them.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct KeyRow {
+    pub(crate) node: u64,
+    /// When the file of each setting expires
+    certificates: Vec<ExpiryRow>,
+    pub(crate) warnings: Vec<KeyWarningRow>,
+}
+
+/// When a file of certificates expires.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ExpiryRow {
+    /// The setting that names the file
+    setting: String,
+    expires_at: String,
+}
+
+/// A warning about a certificate or secret.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct KeyWarningRow {
+    /// bad or note
+    pub(crate) level: &'static str,
+    pub(crate) what: String,
+}
+
+/// A row for each node that has reported its keys.
+pub(crate) fn rows(node: &NodeHandle) -> Vec<KeyRow> {
+    let expiry = |file: node::CertificateExpiry| ExpiryRow {
+        setting: file.setting,
+        expires_at: file.expires.to_rfc3339(),
+    };
+    let warning = |warning: node::KeyWarning| KeyWarningRow {
+        level: if warning.is_urgent { "bad" } else { "note" },
+        what: warning.text,
+    };
+    let mut rows = Vec::new();
+    for (id, report) in node.key_reports() {
+        rows.push(KeyRow {
+            node: id.0,
+            certificates: report.certificates.into_iter().map(expiry).collect(),
+            warnings: report.warnings.into_iter().map(warning).collect(),
+        });
+    }
+    rows
+}

@@ -1,0 +1,7 @@
+//! The life cycle of a node's certificates and secrets, as docs/operate/keys.md describes it.
+
+mod expiry;
+mod monitor;
+
+pub use expiry::CertificateFile;
+pub use monitor::Monitor;

@@ -1,0 +1,99 @@
+//! The state of the certificates and secrets of this node and of the others.
+//!
+//! The binary checks the keys. A node that has its result sends `KEYS` and the result in JSON beside each status report.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::sync::{Arc, Mutex};
+
+use call::NodeId;
+use machine::WallTime;
+use serde::{Deserialize, Serialize};
+
+use crate::lock;
+use crate::observe::metrics::header;
+use crate::site::Site;
+
+/// The state of one node's certificates and secrets. It holds no secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeyReport {
+    /// Its certificate files.
+    pub certificates: Vec<CertificateExpiry>,
+    /// What the operator must attend to.
+    pub warnings: Vec<KeyWarning>,
+}
+
+/// When a file of certificates expires.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateExpiry {
+    /// The setting that names the file.
+    pub setting: String,
+    /// The first expiry in it.
+    pub expires: WallTime,
+}
+
+/// A warning about a certificate or secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyWarning {
+    /// Whether something fails already, or will within a week.
+    pub is_urgent: bool,
+    /// The problem and its remedy.
+    pub text: String,
+}
+
+/// The last key report of each node. That of a silent node stays, since it may explain the silence.
+pub(crate) struct KeyReports {
+    site: Arc<Site>,
+    reports: Mutex<BTreeMap<NodeId, KeyReport>>,
+}
+
+impl KeyReports {
+    pub(crate) fn new(site: Arc<Site>) -> KeyReports {
+        KeyReports { site, reports: Mutex::default() }
+    }
+
+    /// Replaces this node's report.
+    pub(crate) fn set_own(&self, report: KeyReport) {
+        lock(&self.reports).insert(self.site.cluster.node(), report);
+    }
+
+    /// The reports of the cluster's nodes.
+    pub(crate) fn all(&self) -> BTreeMap<NodeId, KeyReport> {
+        let mut reports = lock(&self.reports).clone();
+        self.site.cluster.read(|state| reports.retain(|node, _| state.node(*node).is_some()));
+        reports
+    }
+
+    /// The frame for the other nodes; `None` until this node has a report.
+    pub(crate) fn frame(&self) -> Option<Vec<u8>> {
+        let json = serde_json::to_vec(&self.own()?).ok()?;
+        Some([&[KEYS][..], &json].concat())
+    }
+
+    /// Stores the body of another node's frame.
+    pub(crate) fn receive(&self, from: NodeId, json: &[u8]) {
+        if let Ok(report) = serde_json::from_slice(json) {
+            lock(&self.reports).insert(from, report);
+        }
+    }
+
+    /// Appends this node's metrics.
+    pub(crate) fn write_metrics(&self, out: &mut String) {
+        let report = self.own().unwrap_or_default();
+        let help = "when the first certificate in the file of a setting expires, in seconds since 1970";
+        header(out, "certificate_expiry_seconds", help, "gauge");
+        for CertificateExpiry { setting, expires } in &report.certificates {
+            let setting = setting.replace(['"', '\\', '\n'], "_");
+            let seconds = expires.0 / 1_000;
+            let _ = writeln!(out, "banyan_certificate_expiry_seconds{{setting=\"{setting}\"}} {seconds}");
+        }
+    }
+
+    fn own(&self) -> Option<KeyReport> {
+        lock(&self.reports).get(&self.site.cluster.node()).cloned()
+    }
+}
+
+/// The kind of the query frame. Older releases ignore it.
+pub(crate) const KEYS: u8 = 40;
