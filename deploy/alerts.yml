@@ -189,6 +189,11 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: a CA in {{ $labels.setting }} expires within a week"
+      - alert: BanyanSecretsUnreadable
+        expr: banyan_secrets_unreadable > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: it can't decrypt stored passwords: `banyan node status` names them"
       - alert: BanyanCertificateIsNotRenewed
         expr: max(banyan_certificate_orders_failing) > 2
         for: 1h

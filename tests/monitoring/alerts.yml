@@ -146,6 +146,18 @@ tests:
             exp_annotations:
               summary: "a: a CA in sip.tls.client_ca expires within a week"
 
+  - interval: 1m
+    input_series:
+      - { series: 'banyan_secrets_unreadable{instance="a"}', values: '0x5 2x20' }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: BanyanSecretsUnreadable, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: BanyanSecretsUnreadable
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations:
+              summary: "a: it can't decrypt stored passwords: `banyan node status` names them"
+
   # Prometheus' clock begins at 0: this certificate ends after seven days and ten minutes. Three orders for its successor fail.
   - interval: 1m
     input_series:

@@ -21,6 +21,7 @@ use crate::answers::{self, Thumbprint};
 use crate::external::ExternalAccount;
 use crate::order::{self, Issued, Refusal};
 use crate::renewal;
+use crate::secrets::{ACCOUNT, KEY, OWNER};
 use crate::web::{Pause, Web};
 
 /// Puts a TXT record into DNS (`add`) or takes it out (`del`), by its name and value.
@@ -333,11 +334,6 @@ impl Keeper {
         Ok(account)
     }
 }
-
-/// Under which names the secrets are encrypted.
-const OWNER: &str = "acme";
-const ACCOUNT: &str = "account";
-const KEY: &str = "key";
 
 const SEALED: &str = "its key was encrypted under another cluster's secret";
 const LOOK: Duration = Duration::from_secs(1);

@@ -7,12 +7,14 @@ mod external;
 mod keeper;
 mod order;
 mod renewal;
+mod secrets;
 mod web;
 
 use std::io;
 
 pub use external::ExternalAccount;
 pub use keeper::{Certificates, Hook, Options, Proof, Put};
+pub use secrets::has_unreadable_key;
 
 /// A self-signed certificate and its key, both in PEM form, for a node that has no other yet.
 ///

@@ -9,7 +9,7 @@ use cluster::{Restore, SnapshotError};
 use machine::museum::planted;
 use node::NodeHandle;
 use serde_json::{Value, json};
-use trunk::{Kind, Resource, Word};
+use trunk::{Kind, Word};
 
 use crate::access::Caller;
 use crate::large;
@@ -26,23 +26,6 @@ pub(crate) async fn backup(State(node): State<NodeHandle>) -> Response {
         Some((Ok::<_, std::convert::Infallible>(chunks.next()?), chunks))
     });
     ([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(chunks)).into_response()
-}
-
-/// The resources whose passwords are encrypted under another key, each as `KIND NAME`.
-fn unreadable_passwords(node: &NodeHandle, backup: &Restore) -> Vec<String> {
-    let gateways =
-        node.unreadable_gateways(backup.resources()).into_iter().map(|name| format!("gateway {name}"));
-    let is_unreadable = |it: &&Resource| matches!(it, Resource::Sink(sink) if node.open_sink(sink).is_none());
-    gateways
-        .chain(
-            backup
-                .resources()
-                .all(Kind::Sink)
-                .iter()
-                .filter(is_unreadable)
-                .map(|it| format!("sink {}", it.name())),
-        )
-        .collect()
 }
 
 /// POST /v1/restore.
@@ -63,7 +46,7 @@ pub(crate) async fn restore(
     let resources: usize = Kind::ALL.iter().map(|kind| backup.resources().count(*kind)).sum();
 
     let mut done = json!({ "resources": resources, "registrations": backup.registrations() });
-    let unreadable = unreadable_passwords(&node, &backup);
+    let unreadable = node.check_passwords(backup.resources()).unreadable;
     if !unreadable.is_empty() {
         done["unreadable_passwords"] = unreadable.into();
     }

@@ -42,6 +42,7 @@ pub use site::config::{ClusterConfig, NodeConfig};
 pub use site::health::{Aspect, Problem};
 pub use site::networks::{HomeConfig, HomeNetwork, InterfaceConfig, Published};
 pub use site::overload_limits::OverloadLimits;
+pub use site::passwords::PasswordCheck;
 pub use site::start_error::StartError;
 pub use status::clocks::Clocks;
 pub use status::hooks::HookReport;

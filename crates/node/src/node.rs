@@ -224,19 +224,9 @@ impl NodeHandle {
         self.parts.reporter.clocks()
     }
 
-    /// The gateways whose passwords are encrypted under another key than this cluster's.
-    pub fn unreadable_gateways(&self, resources: &trunk::Resources) -> Vec<trunk::Name> {
-        let seal = &self.parts.seal;
-        let is_closed = |gateway: &trunk::Gateway| {
-            let mut accounts = gateway.accounts.iter();
-            accounts.any(|it| it.password.open(&gateway.name, &it.username, seal).is_none())
-        };
-        resources
-            .gateways
-            .values()
-            .filter(|gateway| is_closed(gateway))
-            .map(|gateway| gateway.name.clone())
-            .collect()
+    /// Decrypts the passwords of all gateways and sinks.
+    pub fn check_passwords(&self, resources: &trunk::Resources) -> crate::PasswordCheck {
+        crate::PasswordCheck::of(resources, &self.parts.seal)
     }
 
     /// The node's configuration.

@@ -2,6 +2,7 @@
 
 mod expiry;
 mod monitor;
+mod passwords;
 
 pub use expiry::CertificateFile;
 pub use monitor::Monitor;

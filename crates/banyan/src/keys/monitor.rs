@@ -8,6 +8,7 @@ use machine::WallTime;
 use node::{KeyReport, KeyWarning, NodeHandle};
 
 use super::CertificateFile;
+use super::passwords::Passwords;
 use crate::tls::Certificates;
 
 /// Checks the keys of one node.
@@ -15,6 +16,7 @@ pub struct Monitor {
     /// The files that are read only at the start.
     files: Vec<CertificateFile>,
     sip: Option<Certificates>,
+    passwords: Passwords,
     /// The current warnings, and when each was last logged.
     logged: BTreeMap<String, WallTime>,
 }
@@ -22,8 +24,12 @@ pub struct Monitor {
 impl Monitor {
     /// Logs the warnings about certificates at once: with an expired one, the node may never join its cluster.
     pub fn new(file: &NodeFile, sip: Option<Certificates>, now: WallTime) -> Monitor {
-        let mut monitor =
-            Monitor { files: CertificateFile::read_at_start(file), sip, logged: BTreeMap::new() };
+        let mut monitor = Monitor {
+            files: CertificateFile::read_at_start(file),
+            sip,
+            passwords: Passwords::new(file),
+            logged: BTreeMap::new(),
+        };
         monitor.log(&monitor.certificate_report(now).warnings, now);
         monitor
     }
@@ -41,7 +47,8 @@ impl Monitor {
 
     async fn check(&mut self, node: &NodeHandle) {
         let now = node.wall();
-        let report = self.certificate_report(now);
+        let mut report = self.certificate_report(now);
+        self.passwords.report(node, &mut report).await;
         self.log(&report.warnings, now);
         node.set_key_report(report);
     }

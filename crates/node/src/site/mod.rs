@@ -10,6 +10,7 @@ pub(crate) mod kept;
 pub(crate) mod lease;
 pub(crate) mod networks;
 pub(crate) mod overload_limits;
+pub(crate) mod passwords;
 pub(crate) mod readiness;
 pub(crate) mod replica;
 pub(crate) mod signing_key;

@@ -11,7 +11,7 @@ use machine::WallTime;
 use serde::{Deserialize, Serialize};
 
 use crate::lock;
-use crate::observe::metrics::header;
+use crate::observe::metrics::{gauge, header};
 use crate::site::Site;
 
 /// The state of one node's certificates and secrets. It holds no secret.
@@ -20,6 +20,8 @@ use crate::site::Site;
 pub struct KeyReport {
     /// Its certificate files.
     pub certificates: Vec<CertificateExpiry>,
+    /// The number of gateways, sinks and ACME keys whose secrets it can't decrypt.
+    pub unreadable: usize,
     /// What the operator must attend to.
     pub warnings: Vec<KeyWarning>,
 }
@@ -88,6 +90,8 @@ impl KeyReports {
             let seconds = expires.0 / 1_000;
             let _ = writeln!(out, "banyan_certificate_expiry_seconds{{setting=\"{setting}\"}} {seconds}");
         }
+        let help = "gateways, sinks and ACME keys whose secrets this node can't decrypt";
+        gauge(out, "secrets_unreadable", help, report.unreadable as u64);
     }
 
     fn own(&self) -> Option<KeyReport> {
