@@ -194,6 +194,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: it can't decrypt stored passwords: `banyan node status` names them"
+      - alert: BanyanSecretsDiffer
+        expr: banyan_secrets_differing > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: another node has a different cluster secret: `banyan node status` names it"
       - alert: BanyanCertificateIsNotRenewed
         expr: max(banyan_certificate_orders_failing) > 2
         for: 1h

@@ -150,6 +150,8 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
             keeps_floating: plan.keeps_floating(),
             shard_size: plan.shard_size,
             secret: Secret::new(plan::SECRET),
+            password_key: Secret::new(plan::SECRET),
+            secondary_password_key: None,
         }),
         supports: if plan.old { plan.old_version } else { APPLY_VERSION },
         // Making and reading files of the usual length would be a quarter of a world's work.

@@ -149,7 +149,15 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'banyan_secrets_unreadable{instance="a"}', values: '0x5 2x20' }
+      - { series: 'banyan_secrets_differing{instance="a"}', values: '0x5 1x20' }
     alert_rule_test:
+      - { eval_time: 6m, alertname: BanyanSecretsDiffer, exp_alerts: [] }
+      - eval_time: 8m
+        alertname: BanyanSecretsDiffer
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations:
+              summary: "a: another node has a different cluster secret: `banyan node status` names it"
       - { eval_time: 5m, alertname: BanyanSecretsUnreadable, exp_alerts: [] }
       - eval_time: 6m
         alertname: BanyanSecretsUnreadable

@@ -9,13 +9,15 @@ use std::sync::Arc;
 
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
-use ring::{hkdf, hmac};
+use ring::hmac;
 use rustls::RootCertStore;
 use rustls::client::Resumption;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use thiserror::Error;
+
+use super::cluster_key::{ClusterKey, ClusterKeys, derive};
 
 /// Why an identity can't be used.
 #[derive(Debug, Error)]
@@ -26,6 +28,9 @@ pub enum IdentityError {
         "the cluster's secret is empty: write some 32 random characters into secret_file, the same on every node"
     )]
     EmptySecret,
+    /// The file of a secret that succeeds another is incomplete.
+    #[error("it is not as `banyan node new-secret` wrote it: copy it again")]
+    DamagedSecret,
     /// No certificate is in the file.
     #[error("[cluster] certificate holds no certificate in PEM form: {0}")]
     Certificate(rustls::pki_types::pem::Error),
@@ -59,65 +64,6 @@ impl fmt::Display for NodeName {
     }
 }
 
-/// The secret that all nodes share.
-#[derive(Clone)]
-pub struct ClusterKey(Arc<[u8]>);
-
-impl fmt::Debug for ClusterKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ClusterKey")
-    }
-}
-
-impl ClusterKey {
-    /// The key that a file's bytes are; space around them is no part of it.
-    ///
-    /// # Errors
-    /// Nothing is left.
-    pub fn parse(file: &[u8]) -> Result<ClusterKey, IdentityError> {
-        let secret = file.trim_ascii();
-        if secret.is_empty() {
-            return Err(IdentityError::EmptySecret);
-        }
-        Ok(ClusterKey(secret.into()))
-    }
-
-    /// Whether the secret is short enough to be guessed: any client that dials a node can test guesses offline.
-    pub fn is_short(&self) -> bool {
-        self.0.len() < SHORT
-    }
-
-    /// 32 bytes for one use (RFC 5869).
-    fn derive(&self, usage: &[u8]) -> [u8; 32] {
-        let secret = hkdf::Salt::new(hkdf::HKDF_SHA256, b"banyan cluster").extract(&self.0);
-        let mut bytes = [0; 32];
-        secret
-            .expand(&[usage], hkdf::HKDF_SHA256)
-            .and_then(|derived| derived.fill(&mut bytes))
-            .expect("32 bytes are within what one expansion gives");
-        bytes
-    }
-
-    /// The key under which all nodes derive the tags and branches of calls.
-    pub fn tags(&self) -> [u8; 16] {
-        let derived = self.derive(b"tags and branches");
-        *derived.first_chunk().expect("32 bytes hold 16")
-    }
-
-    /// The key with which guards seal death notices.
-    pub fn guards(&self) -> [u8; 32] {
-        self.derive(b"guards")
-    }
-
-    /// The authority's key (RFC 8410 §7: the seed in PKCS #8).
-    fn authority(&self) -> Result<KeyPair, IdentityError> {
-        let mut der = ED25519_PKCS8_HEAD.to_vec();
-        der.extend_from_slice(&self.derive(b"authority ed25519"));
-        let der = PrivatePkcs8KeyDer::from(der);
-        Ok(KeyPair::from_pkcs8_der_and_sign_algo(&der, &rcgen::PKCS_ED25519)?)
-    }
-}
-
 /// An operator's own certificates, as the files' bytes in PEM form.
 #[derive(Clone)]
 pub struct Certificates {
@@ -138,8 +84,8 @@ impl fmt::Debug for Certificates {
 /// The credentials with which a node authenticates.
 #[derive(Clone, Debug)]
 pub enum Identity {
-    /// By the secret that all share.
-    Key(ClusterKey),
+    /// By the secret that all share. Peers may also have the secondary one.
+    Key(ClusterKeys),
     /// By certificates.
     Certificates(Certificates),
 }
@@ -155,7 +101,13 @@ pub(super) struct Credentials {
 impl Identity {
     pub(super) fn credentials(&self, node: u64) -> Result<Credentials, IdentityError> {
         let (chain, key, ca) = match self {
-            Identity::Key(secret) => issue(secret, node)?,
+            Identity::Key(keys) => {
+                let (chain, key, mut ca) = issue(&keys.primary, node)?;
+                if let Some(secondary) = &keys.secondary {
+                    ca.extend(issue(secondary, node)?.2);
+                }
+                (chain, key, ca)
+            }
             Identity::Certificates(files) => read(files)?,
         };
         if !chain.first().is_some_and(|own| is_named(own, node)) {
@@ -174,8 +126,8 @@ impl Identity {
 
     fn root(&self, key: &PrivateKeyDer<'_>) -> [u8; 32] {
         match self {
-            Identity::Key(secret) => secret.derive(b"resets"),
-            Identity::Certificates(_) => ClusterKey(key.secret_der().into()).derive(b"resets"),
+            Identity::Key(keys) => keys.primary.derive(b"resets"),
+            Identity::Certificates(_) => derive(key.secret_der(), b"resets"),
         }
     }
 }
@@ -185,7 +137,7 @@ pub(super) type Material =
 
 /// Issues a certificate for this process from the CA derived from the secret.
 pub(super) fn issue(secret: &ClusterKey, node: u64) -> Result<Material, IdentityError> {
-    let authority = secret.authority()?;
+    let authority = authority_key(secret)?;
     let mut params = CertificateParams::new(Vec::new())?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.distinguished_name = DistinguishedName::new();
@@ -198,6 +150,14 @@ pub(super) fn issue(secret: &ClusterKey, node: u64) -> Result<Material, Identity
     let own = own.signed_by(&key, &Issuer::new(params, authority))?.der().clone();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
     Ok((vec![own], key, vec![ca]))
+}
+
+/// The key of a secret's CA (RFC 8410 §7: the seed in PKCS #8).
+fn authority_key(secret: &ClusterKey) -> Result<KeyPair, IdentityError> {
+    let mut der = ED25519_PKCS8_HEAD.to_vec();
+    der.extend_from_slice(&secret.derive(b"authority ed25519"));
+    let der = PrivatePkcs8KeyDer::from(der);
+    Ok(KeyPair::from_pkcs8_der_and_sign_algo(&der, &rcgen::PKCS_ED25519)?)
 }
 
 fn read(files: &Certificates) -> Result<Material, IdentityError> {
@@ -257,35 +217,17 @@ const ALPN: &[u8] = b"banyan/1";
 /// RFC 8410 §7: everything before the 32 bytes of the seed.
 const ED25519_PKCS8_HEAD: [u8; 16] =
     [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
-const SHORT: usize = 32;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_its_file_without_the_space_around_it() {
-        let key = ClusterKey::parse(b" secret of ours \n").unwrap();
-        assert_eq!(&*key.0, b"secret of ours");
-        assert!(key.is_short());
-        assert!(!ClusterKey::parse(&[b'x'; 32]).unwrap().is_short());
-        assert!(matches!(ClusterKey::parse(b" \r\n"), Err(IdentityError::EmptySecret)));
-    }
-
-    #[test]
     fn i39_no_secret_is_in_what_is_printed_of_it() {
         let key = ClusterKey::parse(b"canary").unwrap();
         let files = Certificates { certificate: Vec::new(), key: b"canary".to_vec(), ca: Vec::new() };
-        let printed = format!("{key:?} {:?} {files:?}", Identity::Key(key.clone()));
+        let printed = format!("{key:?} {:?} {files:?}", Identity::Key(key.clone().into()));
         assert!(!printed.contains("canary") && !printed.contains("99, 97"), "{printed}");
-    }
-
-    #[test]
-    fn each_use_and_each_secret_derives_something_else() {
-        let (a, b) = (ClusterKey::parse(b"a").unwrap(), ClusterKey::parse(b"b").unwrap());
-        assert_eq!(a.derive(b"x"), a.clone().derive(b"x"));
-        assert_ne!(a.derive(b"x"), a.derive(b"y"));
-        assert_ne!(a.derive(b"x"), b.derive(b"x"));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //!
 //! Absent by design: the content of frames, and failure detection. `Down` is only a hint.
 
+mod cluster_key;
 mod connection;
 mod death_notice;
 mod dialer;
@@ -34,8 +35,9 @@ use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
+pub use cluster_key::{ClusterKey, ClusterKeys};
 pub use death_notice::{DeathNotice, NoticeSubject};
-pub use identity::{Certificates, ClusterKey, Identity, IdentityError, NodeName};
+pub use identity::{Certificates, Identity, IdentityError, NodeName};
 pub use refusal::Refusal;
 
 use dialer::Dialer;

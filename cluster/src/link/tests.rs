@@ -27,7 +27,7 @@ struct Node {
 }
 
 fn config(id: u64, secret: &[u8]) -> LinkConfig {
-    let identity = Identity::Key(ClusterKey::parse(secret).unwrap());
+    let identity = Identity::Key(ClusterKey::parse(secret).unwrap().into());
     LinkConfig { node: id, listen: "127.0.0.1:0".parse().unwrap(), identity, detect: DETECT, waits: false }
 }
 
@@ -180,6 +180,28 @@ async fn another_secret_is_refused_in_both_directions() {
     assert_eq!(two.refuses(3).await, Refusal::Stranger);
     three.sees(LinkEvent::Up(1)).await;
     assert!(!one.quic.is_up(2) && !two.quic.is_up(1) && !two.quic.is_up(3) && !three.quic.is_up(2));
+}
+
+#[tokio::test]
+async fn during_a_replacement_nodes_link_with_those_one_round_ahead_or_behind() {
+    let start = |id, primary: &[u8], secondary: Option<&[u8]>| {
+        let key = |secret: &[u8]| ClusterKey::parse(secret).unwrap();
+        let identity = Identity::Key(ClusterKeys { primary: key(primary), secondary: secondary.map(key) });
+        Node::with(LinkConfig { identity, ..config(id, primary) })
+    };
+    let rounds = [(OURS, None), (OURS, Some(THEIRS)), (THEIRS, Some(OURS)), (THEIRS, None)];
+    for (behind, ahead) in [(0, 1), (1, 2), (2, 3), (0, 2), (1, 3)] {
+        for (first, second) in [(behind, ahead), (ahead, behind)] {
+            let mut one = start(1, rounds[first].0, rounds[first].1);
+            let two = start(2, rounds[second].0, rounds[second].1);
+            acquaint(&[&one, &two]);
+            if ahead - behind == 1 {
+                one.sees(LinkEvent::Up(2)).await;
+            } else {
+                assert_eq!(one.refuses(2).await, Refusal::Stranger);
+            }
+        }
+    }
 }
 
 /// Takes any server: what a forger would do.

@@ -16,7 +16,7 @@ const SECRET: &[u8] = b"the secret of one cluster, long enough to be good";
 const DETECT: Duration = Duration::from_secs(3);
 
 fn link(node: u64) -> Arc<Quic> {
-    let identity = Identity::Key(ClusterKey::parse(SECRET).unwrap());
+    let identity = Identity::Key(ClusterKey::parse(SECRET).unwrap().into());
     let listen = "127.0.0.1:0".parse().unwrap();
     Quic::start(LinkConfig { node, listen, identity, detect: DETECT, waits: false }, Rng::from_u64(node))
         .unwrap()

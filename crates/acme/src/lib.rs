@@ -14,7 +14,7 @@ use std::io;
 
 pub use external::ExternalAccount;
 pub use keeper::{Certificates, Hook, Options, Proof, Put};
-pub use secrets::has_unreadable_key;
+pub use secrets::{has_unreadable_key, reencrypted};
 
 /// A self-signed certificate and its key, both in PEM form, for a node that has no other yet.
 ///

@@ -8,6 +8,12 @@ use utoipa::ToSchema;
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct KeyRow {
     pub(crate) node: u64,
+    /// The fingerprint of `cluster.secret_file`
+    secret: Option<String>,
+    /// The fingerprint of `cluster.secondary_secret_file`
+    secondary_secret: Option<String>,
+    /// The gateways, sinks and ACME keys that are encrypted under the secondary secret
+    under_secondary: usize,
     /// When the file of each setting expires
     certificates: Vec<ExpiryRow>,
     pub(crate) warnings: Vec<KeyWarningRow>,
@@ -43,6 +49,9 @@ pub(crate) fn rows(node: &NodeHandle) -> Vec<KeyRow> {
     for (id, report) in node.key_reports() {
         rows.push(KeyRow {
             node: id.0,
+            secret: report.secret.as_ref().map(|secret| secret.primary.clone()),
+            secondary_secret: report.secret.and_then(|secret| secret.secondary),
+            under_secondary: report.under_secondary,
             certificates: report.certificates.into_iter().map(expiry).collect(),
             warnings: report.warnings.into_iter().map(warning).collect(),
         });

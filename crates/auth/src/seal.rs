@@ -13,12 +13,29 @@ use crate::key::{derive, mac};
 pub struct Seal {
     key: [u8; 32],
     nonces: [u8; 32],
+    /// Decrypts what was encrypted under the cluster's other secret, during a replacement.
+    secondary: Option<Box<Seal>>,
 }
 
 impl Seal {
     /// The seal of a cluster.
     pub fn new(cluster: &[u8]) -> Seal {
-        Seal { key: derive(cluster, b"banyan passwords"), nonces: derive(cluster, b"banyan password nonces") }
+        Seal {
+            key: derive(cluster, b"banyan passwords"),
+            nonces: derive(cluster, b"banyan password nonces"),
+            secondary: None,
+        }
+    }
+
+    /// The same seal, which also opens what was encrypted under another key.
+    pub fn with_secondary(mut self, cluster: &[u8]) -> Seal {
+        self.secondary = Some(Box::new(Seal::new(cluster)));
+        self
+    }
+
+    /// Whether it has a second key.
+    pub fn has_secondary(&self) -> bool {
+        self.secondary.is_some()
     }
 
     /// Encrypts a password of `owner`'s account `username`.
@@ -37,6 +54,11 @@ impl Seal {
 
     /// The password again. `None` if it was another cluster's, or another account's.
     pub fn open(&self, owner: &str, username: &str, sealed: &[u8]) -> Option<Zeroizing<String>> {
+        self.decrypt(owner, username, sealed)
+            .or_else(|| self.secondary.as_ref()?.decrypt(owner, username, sealed))
+    }
+
+    fn decrypt(&self, owner: &str, username: &str, sealed: &[u8]) -> Option<Zeroizing<String>> {
         let (nonce, bytes) = sealed.split_first_chunk::<NONCE_LEN>()?;
         let mut bytes = Zeroizing::new(bytes.to_vec());
         let (nonce, label) = (Nonce::assume_unique_for_key(*nonce), label(owner, username));
@@ -87,6 +109,16 @@ mod tests {
         for len in 0..sealed.len() {
             assert!(seal.open("carrier-a", "acct-1", &sealed[..len]).is_none());
         }
+    }
+
+    #[test]
+    fn a_secondary_key_decrypts_and_never_encrypts() {
+        let (old, new) = (Seal::new(b"old"), Seal::new(b"new"));
+        let both = Seal::new(b"new").with_secondary(b"old");
+        assert!(both.open("g", "u", &old.close("g", "u", "one")).is_some());
+        assert!(both.open("g", "u", &new.close("g", "u", "one")).is_some());
+        assert!(both.open("g", "u", &Seal::new(b"third").close("g", "u", "one")).is_none());
+        assert_eq!(both.close("g", "u", "one"), new.close("g", "u", "one"));
     }
 
     #[test]

@@ -575,6 +575,21 @@ pub enum NodeCommand {
         #[command(flatten)]
         report: Report,
     },
+    /// Write a successor of the cluster's secret, which live calls survive
+    #[command(
+        after_help = "Example:\n  banyan node new-secret /etc/banyan/cluster.key /etc/banyan/cluster-2.key\n\nIt only \
+        writes the file. docs/operate/keys.md has the steps that bring it into use."
+    )]
+    NewSecret {
+        /// The file that cluster.secret_file names now
+        #[arg(value_name = "CURRENT")]
+        current: PathBuf,
+        /// The file to create
+        #[arg(value_name = "NEW")]
+        new: PathBuf,
+        #[command(flatten)]
+        report: Report,
+    },
     /// Fetch the state anew from the other nodes, while this node's server is stopped
     #[command(
         after_help = "Example:\n  systemctl stop banyan && banyan node rebuild --config /etc/banyan/node.toml &&\n    systemctl \

@@ -43,6 +43,7 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
             report.print(&format!("node {node} removed"), &json!({"node": node, "change": "removed"}));
             Ok(())
         }
+        NodeCommand::NewSecret { current, new, report } => crate::keys::new_secret(current, new, *report),
         // These work on the disk of a stopped node, without the API.
         NodeCommand::Rebuild { config, report } => repair::rebuild(config, *report),
         NodeCommand::Alone { config, yes, report } => repair::alone(config, *yes, *report),
@@ -94,7 +95,11 @@ fn say_problems(nodes: &[Value]) {
 }
 
 /// Prints the warnings about the nodes' certificates and secrets.
+/// Prints the nodes' secrets during a replacement, and the warnings about their certificates and secrets.
 fn print_keys(rows: &[Value]) {
+    if rows.iter().any(|row| row.get("secondary_secret").is_some_and(Value::is_string)) {
+        say(&format!("\n{}", output::table(rows, SECRETS)));
+    }
     let mut warnings = String::new();
     for row in rows {
         let node = row.get("node").and_then(Value::as_u64).unwrap_or_default();
@@ -233,6 +238,13 @@ const SEATS: &[Column] = &[
     column("ROLE", "role"),
     column("WEIGHT", "weight"),
     column("FLOATING HOMES", "floating_homes"),
+];
+
+const SECRETS: &[Column] = &[
+    column("ID", "node"),
+    column("SECRET", "secret"),
+    column("SECONDARY", "secondary_secret"),
+    column("UNDER SECONDARY", "under_secondary"),
 ];
 
 const SHARDS: &[Column] = &[

@@ -8,9 +8,10 @@ use node::SystemClock;
 use serde_json::json;
 
 use crate::failure::{Failure, Result};
+use crate::keys::cluster_keys;
 use crate::output::say;
 use crate::report::Report;
-use crate::server::{cluster_key, links, load, world};
+use crate::server::{links, load, world};
 
 /// `banyan node rebuild`: the state of the others takes the place of this node's.
 pub fn rebuild(file: &Path, report: Report) -> Result {
@@ -47,7 +48,7 @@ pub fn alone(file: &Path, is_sure: bool, report: Report) -> Result {
 
 fn with_disk(file: &Path, work: impl AsyncFnOnce(Repair) -> Result) -> Result {
     let file = load(file)?;
-    let key = cluster_key(&file)?;
+    let key = cluster_keys(&file)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cluster::FloatingHome;
-use cluster::link::{ClusterKey, Identity, LinkConfig, Quic};
+use cluster::link::{ClusterKey, ClusterKeys, Identity, LinkConfig, Quic};
 use config::NodeFile;
 use config::node::{LogFormat, OnQuorumLoss, UnknownSources};
 use config::overload::OverloadSection;
@@ -25,7 +24,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use crate::cli::ServerArgs;
 use crate::failure::{Failure, Result};
 use crate::guard::{self, Keeper, Place, Program};
-use crate::keys::Monitor;
+use crate::keys::{Monitor, cluster_keys};
 use crate::resources::read;
 use crate::systemd;
 use crate::tls::Certificates;
@@ -69,9 +68,9 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     config.authorities = vouchers(file).map_err(Failure::No)?.map(Arc::new);
     let https = certificates.as_ref().filter(|_| file.http.tls).map(Certificates::https);
     let mut signals = Signals::new(certificates.clone())?;
-    let key = cluster_key(file)?;
+    let key = cluster_keys(file)?;
     config.cluster = cluster(file, key.as_ref())?;
-    let monitor = Monitor::new(file, certificates.clone(), env::Clock::wall(&*clock));
+    let monitor = Monitor::new(file, certificates.clone(), key.clone(), env::Clock::wall(&*clock));
     config.first_id = env::Clock::wall(&*clock).0.unsigned_abs();
     check_files(&mut config);
     if let Some(cluster) = &file.cluster {
@@ -117,8 +116,9 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let traces = traces(&node, file, &options);
     let records = records(&node, file, options)?;
     if let (Some(keeper), Some(key)) = (keeper.clone(), key.as_ref()) {
-        tokio::spawn(keeper.outlive(node.clone(), key.guards()));
-        guards.map(|listener| tokio::spawn(guard::hear(listener, key.guards(), node.clone())));
+        tokio::spawn(keeper.outlive(node.clone(), key.primary.guards()));
+        let accepted = key.accepted().map(ClusterKey::guards).collect();
+        guards.map(|listener| tokio::spawn(guard::hear(listener, accepted, node.clone())));
     }
     announce(&node, file, http.local());
     systemd::ready();
@@ -415,32 +415,7 @@ async fn keeper(file: &NodeFile, clock: Arc<SystemClock>) -> Result<Option<Arc<K
     keeper.map(Some).map_err(|error| Failure::No(format!("the homes' addresses can't be kept: {error}")))
 }
 
-/// The secret that the nodes of the cluster share.
-pub fn cluster_key(file: &NodeFile) -> Result<Option<ClusterKey>> {
-    let Some(path) = file.cluster.as_ref().and_then(|cluster| cluster.secret_file.as_ref()) else {
-        return Ok(None);
-    };
-    let failed = |error: &dyn std::fmt::Display| {
-        Failure::No(format!("cluster.secret_file {}: {error}", path.display()))
-    };
-    let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
-    let (mode, owner) = std::fs::metadata(path).map(|meta| (meta.mode(), meta.uid())).unwrap_or_default();
-    // A node that is not root reads a file of root's, such as a Kubernetes Secret, through its group.
-    if mode & if owner == 0 { 0o037 } else { 0o077 } != 0 {
-        tracing::warn!(
-            "cluster.secret_file {0} can be read by others (mode {1:o}): whoever has it can join; `chmod 600 {0}`",
-            path.display(),
-            mode & 0o777
-        );
-    }
-    let key = ClusterKey::parse(&bytes).map_err(|error| failed(&error))?;
-    if key.is_short() {
-        tracing::warn!("cluster.secret_file is short: make one with `openssl rand -hex 32`");
-    }
-    Ok(Some(key))
-}
-
-fn cluster(file: &NodeFile, key: Option<&ClusterKey>) -> Result<Option<ClusterConfig>> {
+fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Option<ClusterConfig>> {
     let (Some(cluster), Some(key)) = (&file.cluster, key) else { return Ok(None) };
     let find = |peer: &config::node::Peer| {
         let failed = |why: String| Failure::No(format!("cluster.peers {}: {why}", peer.address));
@@ -458,14 +433,16 @@ fn cluster(file: &NodeFile, key: Option<&ClusterKey>) -> Result<Option<ClusterCo
     }
     let keeps = cluster.on_quorum_loss != OnQuorumLoss::Mute;
     let keeps_floating = cluster.on_quorum_loss == OnQuorumLoss::KeepFloating;
-    let secret = call::Secret::new(key.tags());
+    let password_key = |key: &ClusterKey| call::Secret::new(key.passwords());
     Ok(Some(ClusterConfig {
         peers,
         detect: cluster.detect,
         keeps,
         keeps_floating: keeps_floating.then_some(cluster.keep_floating_for),
         shard_size: cluster.shard_size as u8,
-        secret,
+        secret: call::Secret::new(key.primary.call_key()),
+        password_key: password_key(&key.primary),
+        secondary_password_key: key.secondary.as_ref().map(password_key),
     }))
 }
 
@@ -481,7 +458,7 @@ pub fn vouchers(file: &NodeFile) -> std::result::Result<Option<passport::Authori
 }
 
 /// The links to the other nodes.
-pub fn links(file: &NodeFile, key: Option<ClusterKey>) -> Result<Option<Arc<Quic>>> {
+pub fn links(file: &NodeFile, key: Option<ClusterKeys>) -> Result<Option<Arc<Quic>>> {
     let (Some(cluster), Some(key)) = (&file.cluster, key) else { return Ok(None) };
     let config = LinkConfig {
         node: file.node.id,
@@ -498,7 +475,7 @@ pub fn links(file: &NodeFile, key: Option<ClusterKey>) -> Result<Option<Arc<Quic
 }
 
 /// This node's identity towards other nodes: an operator's certificate, or one based on the cluster secret.
-fn identity(cluster: &config::node::ClusterSection, key: ClusterKey) -> Result<Identity> {
+fn identity(cluster: &config::node::ClusterSection, key: ClusterKeys) -> Result<Identity> {
     let (Some(certificate), Some(own), Some(ca)) = (&cluster.certificate, &cluster.key, &cluster.ca) else {
         return Ok(Identity::Key(key));
     };

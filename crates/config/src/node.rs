@@ -196,6 +196,8 @@ pub struct ClusterSection {
     pub peers: Vec<Peer>,
     /// The shared secret's file.
     pub secret_file: Option<PathBuf>,
+    /// The file of a secret that is also accepted, during a replacement.
+    pub secondary_secret_file: Option<PathBuf>,
     /// A certificate for links to other nodes. The secret is still required.
     pub certificate: Option<PathBuf>,
     /// Its key.
@@ -570,6 +572,7 @@ impl ClusterSection {
             listen: SocketAddr::new(LOOPBACK, 7000),
             peers: Vec::new(),
             secret_file: None,
+            secondary_secret_file: None,
             certificate: None,
             key: None,
             ca: None,
@@ -584,6 +587,7 @@ impl ClusterSection {
         v.field("listen", &mut self.listen);
         v.field("peers", &mut self.peers);
         v.field("secret_file", &mut self.secret_file);
+        v.field("secondary_secret_file", &mut self.secondary_secret_file);
         v.field("certificate", &mut self.certificate);
         v.field("key", &mut self.key);
         v.field("ca", &mut self.ca);

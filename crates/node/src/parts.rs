@@ -33,6 +33,7 @@ use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
 use crate::site::home::Homes;
 use crate::site::lease::Lease;
+use crate::site::passwords;
 use crate::site::signing_key::SigningKey;
 use crate::status::report::Reporter;
 use crate::takeover::home_keeper::{HomeKeeper, Moves};
@@ -69,7 +70,7 @@ impl Parts {
     /// The parts of a node that has not started.
     pub(crate) fn new(site: Site) -> Parts {
         let site = Arc::new(site);
-        let seal = Arc::new(auth::Seal::new(site.secret.bytes()));
+        let seal = Arc::new(passwords::seal(&site));
         let signing = Arc::new(SigningKey::new(site.clone()));
         let undialled = ExpiringAddresses::new(site.world.clock.clone());
         let sink = StreamSink::default();

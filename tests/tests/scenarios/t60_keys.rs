@@ -1,12 +1,152 @@
 //! The life cycle of certificates and secrets, as docs/operate/keys.md describes it.
 
+use std::fs;
+use std::net::UdpSocket;
+use std::path::Path;
+
+use peer::load::LoadArgs;
 use serde_json::Value;
+use simulation::agent::credentials;
 use tests::certificate::Authority;
+use tests::held_calls::HeldCalls;
 use tests::node::Node;
+use tests::orders::{NUMBER, office};
+use tests::resources::FAR_NUMBER;
 use tests::trio::{Setup, Trio};
+use tests::webhook::{Manner, Webhook};
 use tests::{http, wait};
 
-use super::t30_identity::line;
+use super::t30_identity::{Call, bind, line, receive};
+
+/// `[cluster]` before the replacement, and in each of its rounds.
+const SECRETS: [&str; 4] = [
+    "secret_file = \"cluster.key\"\n",
+    "secret_file = \"cluster.key\"\nsecondary_secret_file = \"new.key\"\n",
+    "secret_file = \"new.key\"\nsecondary_secret_file = \"cluster.key\"\n",
+    "secret_file = \"new.key\"\n",
+];
+const PASSWORD: &str = "a-long-password-of-ours";
+const CALLS: u64 = 50;
+
+/// The links depend on the secret.
+#[test]
+fn t60_the_secret_is_replaced_under_load() {
+    replace_under_load(|_, _| String::new());
+}
+
+#[test]
+fn t60_the_secret_the_ca_and_the_certificates_are_replaced_under_load() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+    let [old, new] = dirs.each_ref().map(|dir| Authority::new(dir.path()));
+    let both = dirs[0].path().join("both.pem");
+    let pem = |authority: &Authority| fs::read(authority.file()).expect("it was written");
+    fs::write(&both, [pem(&old), pem(&new)].concat()).expect("a file");
+    replace_under_load(|round, id| {
+        let issuer = [&old, &old, &new, &new][round];
+        let own = issuer.issue(&format!("{id}-{round}.pem"), &[&format!("node-{id}")]);
+        certificate_keys(&own, &[old.file(), both.clone(), both.clone(), new.file()][round])
+    });
+}
+
+/// Follows the manual. `certificates` gives further keys of `[cluster]` for a round and a node.
+fn replace_under_load(certificates: impl Fn(usize, u8) -> String) {
+    let edit = |round: usize, file: String| {
+        file.replacen(SECRETS[0], &format!("{}{}", SECRETS[round], certificates(round, id_in(&file))), 1)
+    };
+    let mut trio = Trio::start_with(&Setup::default(), |_, file| edit(0, file), resources);
+    let sink = Webhook::start(trio.peer(30), |_| Manner::Take);
+    let mut carrier = Carrier::new(&trio);
+    let to_home = LoadArgs::new(trio.home(1), trio.pbx());
+    let calls = HeldCalls::answered(LoadArgs {
+        calls: CALLS,
+        rate: 50.0,
+        media: true,
+        from: NUMBER.to_owned(),
+        ..to_home
+    });
+    let lookup_key = get(trio.node(1), "/v1/trunks/office/lookup-key");
+    let old_secret = key_rows(trio.node(1))[0]["secret"].clone();
+
+    trio.ordered(1, &["new-secret", "cluster.key", "new.key"]);
+    assert_eq!(
+        trio.order(1, &["new-secret", "cluster.key", "new.key"]).0,
+        1,
+        "a secret is never overwritten"
+    );
+    for id in [2, 3] {
+        fs::copy(trio.node(1).dir().join("new.key"), trio.node(id).dir().join("new.key")).expect("a copy");
+    }
+    for round in 1..=3 {
+        for id in 1..=3 {
+            let file = edit(round, trio.node_file(trio.node(id), true));
+            restart(&mut trio, id, &file, |trio| carrier.challenge_each_home(trio));
+            calls.await_audio(2 * CALLS as usize, 10);
+        }
+        wait::until("all nodes use one secret, and nothing needs the other", || {
+            let rows = key_rows(trio.node(1));
+            rows.len() == 3
+                && rows.iter().all(|row| row["secret"] == rows[0]["secret"] && row["under_secondary"] == 0)
+        });
+        carrier.challenge_each_home(&trio);
+        let status = trio.ordered(1, &["status"]);
+        assert!(round == 3 || status.contains("UNDER SECONDARY"), "{status}");
+    }
+
+    assert_ne!(key_rows(trio.node(1))[0]["secret"], old_secret);
+    assert_eq!(get(trio.node(1), "/v1/trunks/office/lookup-key"), lookup_key);
+    let report = calls.hang_up();
+    assert_eq!((report.completed, report.failures(), report.rtp.both_ways), (CALLS, 0, CALLS), "{report:?}");
+    println!("{} challenges, {:?}", carrier.challenges, report.rtp);
+    let records = trio.settle(CALLS as usize + carrier.challenges);
+    wait::until("the sink has every record", || {
+        let bodies: String = sink.taken().into_iter().map(|posted| posted.body).collect();
+        records.iter().all(|record| bodies.contains(record.text("id")))
+    });
+    for node in trio.running() {
+        for warning in ["can't be decrypted", "this node lacks", "another call key"] {
+            assert!(!node.log().contains(warning), "{}", node.log());
+        }
+    }
+    trio.assert_no_panic();
+}
+
+/// Drains, restarts and resumes a node. `while_stopped` runs in between.
+fn restart(trio: &mut Trio, id: u8, file: &str, while_stopped: impl FnOnce(&Trio)) {
+    trio.ordered(1 + id % 3, &["drain", &id.to_string()]);
+    assert!(trio.node_mut(id).stop().success(), "{}", trio.node(id).log_tail());
+    while_stopped(trio);
+    trio.node(id).write_node_file(file);
+    trio.node_mut(id).spawn();
+    wait::until("the node has rejoined and is still drained", || {
+        http::get(trio.node(id).http(), "/readyz").is_ok_and(|answer| answer.body.contains("is drained"))
+    });
+    trio.ordered(id, &["resume", &id.to_string()]);
+    trio.node_mut(id).wait_ready();
+}
+
+#[test]
+fn t60_passwords_under_a_lost_secret_are_named_and_recovered_with_it() {
+    let mut trio = Trio::start(&Setup { founders: 1, homes: 0, ..Setup::default() }, resources);
+    fs::write(trio.node(1).dir().join("new.key"), "c".repeat(64)).expect("a file");
+    let start_with = |trio: &mut Trio, secrets: &str| {
+        assert!(trio.node_mut(1).stop().success());
+        trio.node(1).write_node_file(&trio.node_file(trio.node(1), true).replacen(SECRETS[0], secrets, 1));
+        trio.node_mut(1).start();
+    };
+    start_with(&mut trio, SECRETS[3]);
+    let named = "the secrets of gateway carrier, sink billing can't be decrypted";
+    assert!(trio.node(1).log().contains(named), "{}", trio.node(1).log_tail());
+    assert!(trio.ordered(1, &["status"]).contains(named));
+    assert_eq!(alerts(trio.node(1), named).len(), 1);
+    assert_eq!(trio.node(1).metric("banyan_secrets_unreadable"), Some(2.0));
+
+    start_with(&mut trio, SECRETS[2]);
+    assert_eq!(alerts(trio.node(1), "has another call key than secret_file").len(), 1);
+    wait::until("nothing needs the old secret", || key_rows(trio.node(1))[0]["under_secondary"] == 0);
+    start_with(&mut trio, SECRETS[3]);
+    assert_eq!(trio.node(1).metric("banyan_secrets_unreadable"), Some(0.0));
+    Carrier::new(&trio).challenge(trio.node(1).sip());
+}
 
 #[test]
 fn t60_an_expiring_certificate_is_reported_by_every_node_and_fails_no_readiness() {
@@ -16,7 +156,7 @@ fn t60_an_expiring_certificate_is_reported_by_every_node_and_fails_no_readiness(
         let id = id_in(&file);
         let days = if id == 2 { 20 } else { 40 };
         let own = authority.issue_expiring(&format!("{id}.pem"), &format!("node-{id}"), days);
-        let keys = format!("[cluster]\ncertificate = {own:?}\nkey = {own:?}\nca = {:?}\n", authority.file());
+        let keys = format!("[cluster]\n{}", certificate_keys(&own, &authority.file()));
         let file = file.replacen("[cluster]\n", &keys, 1);
         if id != 3 {
             return file;
@@ -48,6 +188,81 @@ fn t60_an_expiring_certificate_is_reported_by_every_node_and_fails_no_readiness(
     authority.issue_expiring("sip.pem", "sip.banyan.test", 300);
     trio.node(3).process().expect("it runs").signal(rustix::process::Signal::HUP);
     wait::until("the renewal ends the alert", || alerts(trio.node(1), "sip.tls").is_empty());
+}
+
+/// The office, a carrier that has given us a password, and a sink with a secret.
+fn resources(trio: &Trio) -> String {
+    let (carrier, sink) = (trio.peer(21), trio.peer(30));
+    office(trio)
+        + &format!(
+            "\n[[gateway]]\nname = \"carrier\"\ntargets = [\"sip:{carrier}\"]\n\
+             account = [{{ username = \"us\", password = \"{PASSWORD}\" }}]\n[gateway.probe]\ninterval = \"0s\"\n\n\
+             [[sink]]\nname = \"billing\"\nhttp = \"http://{sink}/\"\nsecret = \"a-secret-of-the-sink\"\n"
+        )
+}
+
+/// A carrier that challenges each INVITE, and a telephone in the office that calls it.
+struct Carrier {
+    socket: UdpSocket,
+    office: UdpSocket,
+    challenges: usize,
+}
+
+impl Carrier {
+    fn new(trio: &Trio) -> Carrier {
+        Carrier { socket: bind(trio.peer(21)), office: bind((trio.pbx().ip(), 5090).into()), challenges: 0 }
+    }
+
+    fn challenge_each_home(&mut self, trio: &Trio) {
+        for home in 1..=3 {
+            self.challenge(trio.home(home));
+        }
+    }
+
+    /// Places a call, verifies the response to its challenge, and rejects the call.
+    fn challenge(&mut self, node: std::net::SocketAddr) {
+        self.challenges += 1;
+        let (id, number) =
+            (format!("call{}", self.challenges), format!("{FAR_NUMBER}{:02}", self.challenges));
+        let call = Call { office: &self.office, node, from: NUMBER, number: &number, id: &id };
+        let start = format!("INVITE sip:{number}@");
+        let challenge = format!("Digest realm=\"carrier\", nonce=\"{id}\"");
+        call.invite("");
+        let (invite, from) = loop {
+            let (invite, from) = receive(&self.socket, &start, || call.invite(""));
+            if invite.contains("Proxy-Authorization: ") {
+                break (invite, from);
+            }
+            let response = respond(&invite, &format!("407 Authenticate\r\nProxy-Authenticate: {challenge}"));
+            self.socket.send_to(response.as_bytes(), from).expect("loopback takes a datagram");
+        };
+        let uri = invite.split(' ').nth(1).expect("a request line");
+        let expected = credentials(&challenge, ("us", PASSWORD), ("INVITE", uri), 1);
+        let digest = |text: &str| Some(text.split_once("response=\"")?.1.split('"').next()?.to_owned());
+        assert_eq!(digest(&invite).expect("a digest"), digest(&expected).expect("a digest"), "{invite}");
+        self.socket
+            .send_to(respond(&invite, "486 Busy Here").as_bytes(), from)
+            .expect("loopback takes a datagram");
+        // Earlier calls are not acknowledged, so their 486 may come again.
+        while line(&receive(&self.office, "SIP/2.0 486", || {}).0, "Call-ID:") != format!("Call-ID: {id}") {}
+    }
+}
+
+/// A final response. `status` may go on with header fields.
+fn respond(request: &str, status: &str) -> String {
+    let [via, from, to, call_id, cseq] =
+        ["Via:", "From:", "To:", "Call-ID:", "CSeq:"].map(|name| line(request, name));
+    format!(
+        "SIP/2.0 {status}\r\n{via}\r\n{from}\r\n{to};tag=carrier\r\n{call_id}\r\n{cseq}\r\nContent-Length: 0\r\n\r\n"
+    )
+}
+
+fn certificate_keys(own: &Path, ca: &Path) -> String {
+    format!("certificate = \"{0}\"\nkey = \"{0}\"\nca = \"{1}\"\n", own.display(), ca.display())
+}
+
+fn key_rows(node: &Node) -> Vec<Value> {
+    get(node, "/v1/status")["keys"].as_array().cloned().expect("a list")
 }
 
 fn id_in(node_file: &str) -> u8 {

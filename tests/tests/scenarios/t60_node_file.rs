@@ -57,6 +57,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     ("[sip.stir]", &["hosts"], "t30_a_caller_can_not_send_the_node_to_a_private_address"),
     ("[cluster]", &["listen", "peers"], "t20_a_node_joins_takes_its_share_and_goes_without_a_trace"),
     ("[cluster]", &["secret_file"], "t21_a_stranger_and_an_id_that_is_taken_are_told_apart"),
+    ("[cluster]", &["secondary_secret_file"], "t60_the_secret_is_replaced_under_load"),
     ("[cluster]", &["certificate", "key", "ca", "detect"], "t60_nodes_know_each_other_by_certificates"),
     (
         "[cluster]",

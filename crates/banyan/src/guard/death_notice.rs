@@ -51,7 +51,7 @@ pub(crate) async fn bind(at: SocketAddr) -> Result<TcpListener> {
 }
 
 /// Receives notices from the guards of other nodes. Never returns.
-pub(crate) async fn hear(listener: TcpListener, key: [u8; 32], node: NodeHandle) {
+pub(crate) async fn hear(listener: TcpListener, keys: Arc<[[u8; 32]]>, node: NodeHandle) {
     let guests = Arc::new(Semaphore::new(GUESTS_MAX));
     loop {
         let Ok(guest) = guests.clone().acquire_owned().await else { return };
@@ -60,7 +60,7 @@ pub(crate) async fn hear(listener: TcpListener, key: [u8; 32], node: NodeHandle)
             tokio::time::sleep(TELL_AGAIN).await;
             continue;
         };
-        let node = node.clone();
+        let (node, keys) = (node.clone(), keys.clone());
         tokio::spawn(async move {
             let _guest = guest;
             let mut sealed = [0; DeathNotice::LEN];
@@ -68,7 +68,7 @@ pub(crate) async fn hear(listener: TcpListener, key: [u8; 32], node: NodeHandle)
             if !matches!(read, Ok(Ok(_))) {
                 return;
             }
-            let Some(notice) = DeathNotice::open(&key, &sealed) else {
+            let Some(notice) = keys.iter().find_map(|key| DeathNotice::open(key, &sealed)) else {
                 tracing::warn!("somebody without the cluster's key says that a process has ended");
                 return;
             };

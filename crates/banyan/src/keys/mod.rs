@@ -3,6 +3,8 @@
 mod expiry;
 mod monitor;
 mod passwords;
+mod secret;
 
 pub use expiry::CertificateFile;
 pub use monitor::Monitor;
+pub use secret::{cluster_keys, new_secret};

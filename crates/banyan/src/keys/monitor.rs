@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use call::NodeId;
+use cluster::link::ClusterKeys;
 use config::NodeFile;
 use machine::WallTime;
 use node::{KeyReport, KeyWarning, NodeHandle};
 
-use super::CertificateFile;
 use super::passwords::Passwords;
+use super::{CertificateFile, secret};
 use crate::tls::Certificates;
 
 /// Checks the keys of one node.
@@ -16,6 +18,7 @@ pub struct Monitor {
     /// The files that are read only at the start.
     files: Vec<CertificateFile>,
     sip: Option<Certificates>,
+    keys: Option<ClusterKeys>,
     passwords: Passwords,
     /// The current warnings, and when each was last logged.
     logged: BTreeMap<String, WallTime>,
@@ -23,10 +26,16 @@ pub struct Monitor {
 
 impl Monitor {
     /// Logs the warnings about certificates at once: with an expired one, the node may never join its cluster.
-    pub fn new(file: &NodeFile, sip: Option<Certificates>, now: WallTime) -> Monitor {
+    pub fn new(
+        file: &NodeFile,
+        sip: Option<Certificates>,
+        keys: Option<ClusterKeys>,
+        now: WallTime,
+    ) -> Monitor {
         let mut monitor = Monitor {
             files: CertificateFile::read_at_start(file),
             sip,
+            keys,
             passwords: Passwords::new(file),
             logged: BTreeMap::new(),
         };
@@ -40,17 +49,37 @@ impl Monitor {
         tokio::spawn(async move {
             loop {
                 tokio::time::sleep(INTERVAL).await;
-                self.check(&node).await;
+                if self.check(&node).await && node.cluster().may_send() {
+                    // Without a majority the commit would wait, and the checks with it.
+                    let _ = tokio::time::timeout(COMMIT_MAX, self.passwords.reencrypt(&node)).await;
+                }
             }
         });
     }
 
-    async fn check(&mut self, node: &NodeHandle) {
+    /// Publishes a new report. Returns whether it is time to encrypt passwords again.
+    async fn check(&mut self, node: &NodeHandle) -> bool {
         let now = node.wall();
         let mut report = self.certificate_report(now);
         self.passwords.report(node, &mut report).await;
+        let mut is_due = false;
+        if let Some(keys) = &self.keys {
+            let (own, reports) = (secret::fingerprints(keys), node.key_reports());
+            let mismatches = secret::mismatches(&own, &reports);
+            report.mismatches = mismatches.len();
+            report.warnings.extend(mismatches.into_iter().chain(secret::secondary_warning(keys)));
+            // While nodes differ, each would undo the work of another.
+            let has_our_secret = |id: NodeId| {
+                let secret = reports.get(&id).and_then(|report| report.secret.as_ref());
+                secret.is_some_and(|secret| secret.primary == own.primary)
+            };
+            is_due = report.under_secondary > 0
+                && node.cluster().read(|state| state.nodes().all(|(id, _)| has_our_secret(id)));
+            report.secret = Some(own);
+        }
         self.log(&report.warnings, now);
         node.set_key_report(report);
+        is_due
     }
 
     fn certificate_report(&self, now: WallTime) -> KeyReport {
@@ -78,4 +107,5 @@ impl Monitor {
 }
 
 const INTERVAL: Duration = Duration::from_secs(1);
+const COMMIT_MAX: Duration = Duration::from_secs(10);
 const REPEAT_MS: u64 = 86_400_000;

@@ -3,7 +3,7 @@
 use config::NodeFile;
 use node::{KeyReport, KeyWarning, NodeHandle, PasswordCheck};
 
-/// Checks that this node can decrypt the stored secrets.
+/// Checks that this node can decrypt the stored secrets, and moves them from its secondary secret to its primary one.
 pub(super) struct Passwords {
     has_acme: bool,
     has_cluster: bool,
@@ -30,8 +30,31 @@ impl Passwords {
         if self.has_acme && acme::has_unreadable_key(node, &shared) {
             unreadable.insert(0, "the ACME certificate".to_owned());
         }
+        let acme = acme::reencrypted(node, &shared);
+        report.under_secondary = self.check.reencrypted.len() + usize::from(acme.is_some());
         report.unreadable = unreadable.len();
         report.warnings.extend(warning(&unreadable, self.has_cluster));
+    }
+
+    /// Stores some of what the last report counted under the primary secret. If another change comes first, the next
+    /// report counts it again.
+    pub(super) async fn reencrypt(&self, node: &NodeHandle) {
+        if let Some(batch) = self.check.reencrypted.chunks(BATCH_MAX).next() {
+            match node.cluster().put_at(self.version, batch.to_vec()).await {
+                Some(Ok(Ok(_))) => {
+                    tracing::info!(
+                        resources = batch.len(),
+                        "passwords are encrypted under cluster.secret_file"
+                    );
+                }
+                Some(Ok(Err(error))) => tracing::warn!(%error, "passwords stay under the secondary secret"),
+                Some(Err(_)) | None => {}
+            }
+        }
+        let (notes, shared) = node.cluster().read(cluster::State::certificate);
+        if let Some(shared) = acme::reencrypted(node, &shared) {
+            node.cluster().share_certificate(notes, &shared).await;
+        }
     }
 
     async fn check_resources(&mut self, node: &NodeHandle) {
@@ -60,7 +83,7 @@ fn warning(unreadable: &[String], has_cluster: bool) -> Option<KeyWarning> {
     if unreadable.len() > NAMES_MAX {
         names += &format!(" and {} more (see the log)", unreadable.len() - NAMES_MAX);
     }
-    let remedy = if has_cluster { "cluster.secret_file" } else { "secret.key in node.data_dir" };
+    let remedy = if has_cluster { "cluster.secondary_secret_file" } else { "secret.key in node.data_dir" };
     let text = format!(
         "the secrets of {names} can't be decrypted; restore the earlier secret as {remedy}, or apply each gateway and \
          sink again with its password"
@@ -68,6 +91,8 @@ fn warning(unreadable: &[String], has_cluster: bool) -> Option<KeyWarning> {
     Some(KeyWarning { is_urgent: true, text })
 }
 
+/// The most resources that one commit encrypts again.
+const BATCH_MAX: usize = 200;
 /// The most names in a warning.
 const NAMES_MAX: usize = 10;
 

@@ -114,6 +114,10 @@ pub struct ClusterConfig {
     pub shard_size: u8,
     /// The key of tags and branches, the same on all nodes.
     pub secret: Secret,
+    /// The key under which passwords are encrypted.
+    pub password_key: Secret,
+    /// A key under which they are also decrypted, while the cluster's secret is replaced.
+    pub secondary_password_key: Option<Secret>,
 }
 
 impl NodeConfig {

@@ -20,10 +20,27 @@ use crate::site::Site;
 pub struct KeyReport {
     /// Its certificate files.
     pub certificates: Vec<CertificateExpiry>,
+    /// Its cluster secrets; `None` without `[cluster]`.
+    pub secret: Option<SecretReport>,
+    /// The number of other nodes whose secret does not fit its own.
+    pub mismatches: usize,
+    /// The number of gateways, sinks and ACME keys that need its secondary secret.
+    pub under_secondary: usize,
     /// The number of gateways, sinks and ACME keys whose secrets it can't decrypt.
     pub unreadable: usize,
     /// What the operator must attend to.
     pub warnings: Vec<KeyWarning>,
+}
+
+/// The fingerprints of a node's cluster secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecretReport {
+    /// Of `cluster.secret_file`.
+    pub primary: String,
+    /// Of `cluster.secondary_secret_file`.
+    pub secondary: Option<String>,
+    /// Of the call key in use.
+    pub call_key: String,
 }
 
 /// When a file of certificates expires.
@@ -92,6 +109,8 @@ impl KeyReports {
         }
         let help = "gateways, sinks and ACME keys whose secrets this node can't decrypt";
         gauge(out, "secrets_unreadable", help, report.unreadable as u64);
+        let help = "nodes whose cluster secret does not fit this one's";
+        gauge(out, "secrets_differing", help, report.mismatches as u64);
     }
 
     fn own(&self) -> Option<KeyReport> {
