@@ -108,6 +108,36 @@ fn t30_the_first_order_waits_for_a_node_that_is_still_starting() {
     assert_eq!(ordered["state"], "valid", "{ordered}");
 }
 
+#[test]
+fn t30_the_certificates_key_survives_a_replacement_of_the_secret() {
+    let stage = Stage::new(Duration::from_secs(3_600));
+    let mut trio = Trio::start(&Setup { founders: 1, homes: 0, ..Setup::default() }, office);
+    let own = trio.node(1).sip().ip();
+    let _names = NameServer::start(stage.names, ZONE, &format!("sip A {own}\n"));
+    let file = trio.node_file(trio.node(1), true) + &stage.section(&own.to_string(), &["sip.banyan.test"]);
+    trio.ordered(1, &["new-secret", "cluster.key", "new.key"]);
+    let node = trio.node_mut(1);
+    let restart_with = |node: &mut Node, secrets: &str| {
+        assert!(node.stop().success());
+        node.write_node_file(&file.replacen("\"cluster.key\"", secrets, 1));
+        node.start();
+    };
+    let has_certificate = |node: &Node| node.metric("banyan_certificate_interim") == Some(0.0);
+    restart_with(node, "\"cluster.key\"");
+    wait::until("the certificate is in use", || has_certificate(node));
+
+    restart_with(node, "\"new.key\"");
+    assert!(node.log().contains("the secrets of the ACME certificate can't be"), "{}", node.log_tail());
+    restart_with(node, "\"new.key\"\nsecondary_secret_file = \"cluster.key\"");
+    wait::until("nothing needs the old secret", || {
+        let status = node.banyan(["node", "status", "-o", "json"]).stdout;
+        serde_json::from_slice::<Value>(&status).is_ok_and(|status| status["keys"][0]["under_secondary"] == 0)
+    });
+    restart_with(node, "\"new.key\"");
+    wait::until("the certificate is in use again", || has_certificate(node));
+    assert_eq!(node.log().matches("a certificate is ordered").count(), 1);
+}
+
 /// A name that does not resolve: the reason is reported, calls are still accepted, and once DNS is fixed, SIGHUP
 /// retries without the back-off.
 #[test]

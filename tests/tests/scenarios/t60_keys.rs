@@ -6,7 +6,6 @@ use std::path::Path;
 
 use peer::load::LoadArgs;
 use serde_json::Value;
-use simulation::agent::credentials;
 use tests::certificate::Authority;
 use tests::held_calls::HeldCalls;
 use tests::node::Node;
@@ -237,9 +236,18 @@ impl Carrier {
             self.socket.send_to(response.as_bytes(), from).expect("loopback takes a datagram");
         };
         let uri = invite.split(' ').nth(1).expect("a request line");
-        let expected = credentials(&challenge, ("us", PASSWORD), ("INVITE", uri), 1);
-        let digest = |text: &str| Some(text.split_once("response=\"")?.1.split('"').next()?.to_owned());
-        assert_eq!(digest(&invite).expect("a digest"), digest(&expected).expect("a digest"), "{invite}");
+        let offered = auth::Offered {
+            realm: b"carrier",
+            nonce: id.as_bytes(),
+            algorithm: None,
+            qop: None,
+            opaque: None,
+            stale: false,
+        };
+        let expected = auth::respond("us", PASSWORD, &offered, b"INVITE", uri.as_bytes(), 1, b"")
+            .expect("MD5 is offered");
+        let response = format!("response=\"{}\"", String::from_utf8_lossy(&expected.response));
+        assert!(invite.contains(&response), "{invite}");
         self.socket
             .send_to(respond(&invite, "486 Busy Here").as_bytes(), from)
             .expect("loopback takes a datagram");
