@@ -94,7 +94,6 @@ fn say_problems(nodes: &[Value]) {
     }
 }
 
-/// Prints the warnings about the nodes' certificates and secrets.
 /// Prints the nodes' secrets during a replacement, and the warnings about their certificates and secrets.
 fn print_keys(rows: &[Value]) {
     if rows.iter().any(|row| row.get("secondary_secret").is_some_and(Value::is_string)) {

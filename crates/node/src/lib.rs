@@ -46,7 +46,6 @@ pub use site::passwords::PasswordCheck;
 pub use site::start_error::StartError;
 pub use status::clocks::Clocks;
 pub use status::hooks::HookReport;
-pub use status::keys::{CertificateExpiry, KeyReport, KeyWarning};
 pub use status::keys::{CertificateExpiry, KeyReport, KeyWarning, SecretReport};
 pub use status::reachability::is_probe;
 pub use status::report::{Report, Reports};
