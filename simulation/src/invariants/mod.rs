@@ -400,7 +400,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     let mut all = of_channels();
     all.extend(of_attempts(plan, world));
     all.extend::<[Box<dyn Invariant>; _]>([
-        Box::new(CountedOnce::new(plan.variety)),
+        Box::new(CountedOnce::new(plan)),
         Box::new(NoFalseRefusal::new(effects.clone())),
         Box::new(ExceptKept::new(plan, world, |_| true, OneSender::new(homes.clone()))),
         Box::new(OneClaimant),

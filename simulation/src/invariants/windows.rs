@@ -2,6 +2,7 @@
 //! day's window must hold every call that it ever admitted.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use call::CallRecord;
 use cluster::State;
@@ -10,7 +11,8 @@ use trunk::Scope;
 
 use super::{Invariant, View, unseen_cdrs};
 use crate::conversations;
-use crate::plan::trunk_name;
+use crate::fault::Kind;
+use crate::plan::{Plan, trunk_name};
 use crate::redirects::forwarder;
 use crate::sip_text::number_in;
 use crate::variety::Variety;
@@ -19,6 +21,8 @@ use crate::variety::Variety;
 #[derive(Debug)]
 pub struct CountedOnce {
     variety: Variety,
+    /// Whether most clocks may be wrong by days. Only they measure an outage of all nodes, which may then end the window.
+    may_misjudge_outages: bool,
     /// The numbers of all CDRs that were looked at.
     seen: BTreeSet<u64>,
     /// The numbers of the CDRs of admitted calls: a refused call has no attempts.
@@ -30,10 +34,12 @@ pub struct CountedOnce {
 }
 
 impl CountedOnce {
-    /// Creates the check for this variety.
-    pub fn new(variety: Variety) -> CountedOnce {
+    /// Creates the check for a plan.
+    pub fn new(plan: &Plan) -> CountedOnce {
+        let wrong_clocks = plan.faults.iter().filter(|fault| fault.kind == Kind::ClockWrong).count();
         CountedOnce {
-            variety,
+            variety: plan.variety,
+            may_misjudge_outages: wrong_clocks as u64 * 2 > plan.nodes,
             seen: BTreeSet::new(),
             admitted: BTreeSet::new(),
             forwarded: BTreeSet::new(),
@@ -114,6 +120,10 @@ impl Invariant for CountedOnce {
         let day = |state: &State, trunk| state.usage(&Scope::Trunk(trunk)).day;
         view.nodes.iter().find_map(|node| {
             node.cluster().read(|state| {
+                let outages = state.calendar().with_outages(state.time()).since(state.time());
+                if self.may_misjudge_outages && outages > Duration::from_secs(23 * 3_600) {
+                    return None;
+                }
                 let live = state.calls().filter(|record| !record.admit.emergency).count();
                 let own = compare(&self.admitted, day(state, trunk_name()), live);
                 let live = state.calls().filter(|record| is_forwarded(record)).count();

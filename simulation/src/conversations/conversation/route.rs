@@ -216,7 +216,10 @@ pub(super) fn follow_route(
                 );
             }
         }
-        Some(Tone::Music) if route.has_queue() && !route.follows_flow => route.enter(now, Stage::Hunt),
+        // Until its own bot has spoken, a route that follows a flow may still have the music of that flow.
+        Some(Tone::Music) if route.has_queue() && (!route.follows_flow || route.stage().0 == Stage::Bot) => {
+            route.enter(now, Stage::Hunt);
+        }
         _ => {}
     }
     let (stage, since) = route.stage();
