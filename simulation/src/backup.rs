@@ -171,11 +171,12 @@ fn difference(original: &State, copy: &State) -> Option<String> {
     for (trunk, account, binding) in original.bindings() {
         // The fixed homes of the first cluster do not exist in the fresh one.
         let floats = original.home(binding.place.home).is_some_and(|home| home.floating().is_some());
-        let is_kept = copy
-            .bindings_of(trunk, account)
-            .iter()
-            .any(|kept| kept.device == binding.device && kept.expires == binding.expires);
-        if floats && binding.expires > copy.time() && !is_kept {
+        // Each cluster has its own elapsed time, and corrects its calendar when that is a second off.
+        let expires = original.calendar().date(binding.expires);
+        let is_kept = copy.bindings_of(trunk, account).iter().any(|kept| {
+            kept.device == binding.device && copy.calendar().date(kept.expires).0.abs_diff(expires.0) <= 1_000
+        });
+        if floats && expires > copy.calendar().date(copy.time()) && !is_kept {
             return Some(format!("lost a registration of {trunk}"));
         }
     }

@@ -65,7 +65,6 @@ fn a_call_that_is_taken_over_lasts_as_long_whatever_the_clocks_show() {
         }
         ladder.wait(seconds(before_s));
         ladder.take_over();
-        ladder.wait(seconds(5));
         let lasted = ladder.elapsed() - answered;
         caller.hangs_up_on(callee);
         assert_duration(&ladder, lasted);

@@ -196,11 +196,10 @@ impl Paths {
             return Verdict::Good;
         }
         let is_witness = |(_, endpoint, age): &&Reported| endpoint.reaches && *age <= WITNESS_AGE_MAX;
-        if neighbours.iter().any(is_witness) || planted("link-blamed-without-witness") {
-            Verdict::Dead
-        } else {
-            Verdict::Unclear
+        if planted("link-blamed-without-witness") {
+            return Verdict::Dead;
         }
+        if neighbours.iter().any(is_witness) { Verdict::Dead } else { Verdict::Unclear }
     }
 }
 
