@@ -143,7 +143,10 @@ fn t20_an_interface_of_a_home_has_its_own_device_and_addresses() {
     net.sh("router", "nft add rule ip nat inbound ip daddr 203.0.113.101 dnat to 10.77.0.101");
     net.sh("router", "nft add rule ip nat outbound ip saddr 10.77.0.101 snat to 203.0.113.101");
     (1..=3).for_each(|node| {
-        net.sh(Hosts::host(node), "ip link add other type veth peer idle; ip link set other up")
+        net.sh(
+            Hosts::host(node),
+            "ip link add other type veth peer idle; ip link set other up; ip link set idle up",
+        )
     });
     let home = "address = '172.16.0.100/32'
         interface = 'other'
