@@ -90,6 +90,14 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
+        name: "early-update-refused-at-lost-address",
+        plans: &["unknown-leader-refused"],
+        invariant: "I-15",
+        texts: &["unexpected 481 to UPDATE"],
+        circumstances: &[],
+        faults: &[Kind::Crash],
+    },
+    KnownFailure {
         name: "hang-up-order-loses-bye",
         plans: &["hang-up-order-loses-bye"],
         invariant: "I-44",
