@@ -86,7 +86,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: a network for SIP and media does not work; see banyan node status"
       - alert: BanyanNodeNeedsAttention
-        expr: banyan_health{of=~"reachability|clock"} == 1
+        expr: banyan_health{of=~"interface|reachability|clock"} == 1
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -185,10 +185,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.setting }} expires within 30 days, and then nodes can't connect"
       - alert: BanyanPeerCaExpires
-        expr: banyan_certificate_expiry_seconds{setting=~"sip.tls.ca|sip.tls.client_ca|sip.stir.authorities"} - time() < 7 * 86400
+        expr: banyan_certificate_expiry_seconds{setting=~"sip.tls.ca|sip.tls.client_ca|sip.tls.acme.ca|sip.stir.authorities"} - time() < 7 * 86400
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: a CA in {{ $labels.setting }} expires within a week"
+      - alert: BanyanResourceCertificateExpires
+        expr: banyan_certificate_expiry_seconds{setting=~"sink[.].+|stir.certificate_url"} - time() < 7 * 86400
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.setting }} expires within a week"
       - alert: BanyanSecretsUnreadable
         expr: banyan_secrets_unreadable > 0
         labels: { severity: page }

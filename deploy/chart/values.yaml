@@ -32,6 +32,10 @@ domain: localhost
 
 # The Secret with the nodes' common `key`.
 clusterSecret: banyan-cluster
+# The entries of that Secret that are `cluster.secret_file` and `secondary_secret_file`. To replace the secret, add the new one as a
+# further entry, and change these in the rounds of docs/operate/keys.md.
+clusterSecretKey: key
+secondarySecretKey: ""
 
 # A Secret of the type kubernetes.io/tls. Nodes and homes then serve SIP over TLS at port 5061.
 tlsSecret: ""

@@ -9,6 +9,7 @@ pub mod api;
 mod backup;
 mod branches;
 pub mod conversations;
+mod dead_links;
 pub mod deployment;
 mod disk;
 mod eavesdropper;

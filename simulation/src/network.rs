@@ -2,7 +2,7 @@
 //! arrival and a seeded tie-break, so that no order of tasks can show through.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -14,12 +14,13 @@ use env::{Batch, BoxFuture, Clock, Datagrams, Listener, LostConnection, Network,
 use machine::{Instant, Rng};
 use tokio::sync::Notify;
 
+use crate::dead_links::DeadLinks;
 use crate::deployment::{self, Deployment};
 use crate::fault::Effects;
 use crate::guards::Guards;
 use crate::life::Life;
 use crate::packet_faults::{PacketFault, PacketFaults};
-use crate::streams::{Backlog, Line, Lines, MemoryListener};
+use crate::streams::{Backlog, Lines, MemoryListener, Segment};
 use crate::time::VirtualClock;
 use crate::trace::Trace;
 
@@ -43,8 +44,7 @@ pub struct Wire {
     weather: Mutex<PacketFaults>,
     /// The outside port of each socket whose NAT has rebound.
     nat: Mutex<std::collections::BTreeMap<SocketAddr, u16>>,
-    /// The nodes whose network for SIP and media passes no datagram.
-    dead_links: Mutex<BTreeSet<u64>>,
+    pub(crate) dead_links: Mutex<DeadLinks>,
     /// Decides the routes. Without it, every address reaches every other.
     deployment: OnceLock<Deployment>,
     pub(crate) effects: Arc<Effects>,
@@ -160,8 +160,7 @@ struct Flight {
 
 pub(crate) enum InTransit {
     Datagram { from: SocketAddr, to: SocketAddr, bytes: Bytes },
-    Piece { line: Arc<Mutex<Line>>, side: usize, bytes: Bytes },
-    End { line: Arc<Mutex<Line>>, side: usize },
+    Segment(Segment),
     Turn(Turn),
 }
 
@@ -271,8 +270,7 @@ impl Wire {
             let Some(Reverse(flight)) = state.heap.pop() else { return };
             match flight.cargo {
                 InTransit::Datagram { from, to, bytes } => {
-                    let receiver = heard(&state.sockets, to, &self.guards)
-                        .filter(|(node, _)| !self.has_dead_link(*node));
+                    let receiver = heard(&state.sockets, to, &self.guards);
                     drop(state);
                     // No listener: a real host would send an ICMP error.
                     let heard = receiver.as_ref().map_or(("void", 0), |(node, _)| ("got", *node));
@@ -289,13 +287,9 @@ impl Wire {
                         None => {}
                     }
                 }
-                InTransit::Piece { line, side, bytes } => {
+                InTransit::Segment(segment) => {
                     drop(state);
-                    self.piece(&line, side, &bytes);
-                }
-                InTransit::End { line, side } => {
-                    drop(state);
-                    self.piece_end(&line, side);
+                    self.receive_segment(segment);
                 }
                 InTransit::Turn(turn) => {
                     drop(state);
@@ -354,15 +348,15 @@ impl Wire {
             return;
         }
         if node::is_probe(&bytes) {
-            // Probes between nodes are no traffic of calls, which the oracles judge and the faults of datagrams harm.
-            if !self.has_dead_link(life.node()) {
+            // Probes are exempt from the call oracles and from datagram faults.
+            if !self.crosses_dead_link(life, to) {
                 self.launch_datagram(from, to, bytes);
             }
             return;
         }
         let now = self.clock.now();
-        if !self.guards.has(life.node(), from.ip()) || self.has_dead_link(life.node()) {
-            // The address is on no interface of this machine (ENETUNREACH), or its link passes nothing.
+        if !self.guards.has(life.node(), from.ip()) {
+            // The address is on no interface of this machine: ENETUNREACH.
             self.trace.datagram(now, ("unsent", life.node()), from, to, &bytes);
             self.effects.transmitted(now, to, &bytes, None);
             return;
@@ -381,6 +375,11 @@ impl Wire {
         let Some((from, to)) = self.route(from, to) else {
             return self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
         };
+        if self.crosses_dead_link(life, to) {
+            self.trace.datagram(now, ("lost", life.node()), from, to, &bytes);
+            self.effects.transmitted(now, to, &bytes, None);
+            return self.effects.harm(crate::fault::Kind::DeadLink, &bytes);
+        }
         let mut weather = lock(&self.weather);
         if weather.is_fair() {
             drop(weather);
@@ -406,18 +405,13 @@ impl Wire {
         }
     }
 
-    /// Sets whether the network of SIP and media passes a node's datagrams.
-    pub fn set_service_link(&self, node: u64, passes: bool) {
-        let mut dead = lock(&self.dead_links);
-        if passes {
-            dead.remove(&node);
-        } else {
-            dead.insert(node);
+    /// Whether the sender of a datagram, or the machine that has its destination, has a dead link.
+    fn crosses_dead_link(&self, life: &Life, to: SocketAddr) -> bool {
+        if !lock(&self.dead_links).is_any_dead() {
+            return false;
         }
-    }
-
-    fn has_dead_link(&self, node: u64) -> bool {
-        lock(&self.dead_links).contains(&node)
+        let receiver = heard(&lock(&self.state).sockets, to, &self.guards);
+        self.has_dead_link(life.node()) || receiver.is_some_and(|(node, _)| self.has_dead_link(node))
     }
 
     /// The NAT before a socket gives it the next outside port.
@@ -451,9 +445,9 @@ impl Wire {
         self.delay(&mut lock(&self.state)).0
     }
 
-    /// The backlog of the listener at an address.
-    pub(crate) fn listener(&self, at: SocketAddr) -> Option<Arc<Mutex<Backlog>>> {
-        heard(&lock(&self.state).listeners, at, &self.guards).map(|(_, backlog)| backlog)
+    /// The node that listens at an address, 0 for a peer, and its backlog.
+    pub(crate) fn listener(&self, at: SocketAddr) -> Option<(u64, Arc<Mutex<Backlog>>)> {
+        heard(&lock(&self.state).listeners, at, &self.guards)
     }
 
     /// Whether a life's own machine has an address, judging by the listener there: a node that replaces another has its

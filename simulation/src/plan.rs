@@ -219,6 +219,7 @@ impl Plan {
         if cut.only.is_none() {
             planned.keep_floating(&mut options);
         }
+        planned.calm = planned.faults.iter().map(|fault| fault.until).fold(CALM, Instant::max);
         planned
     }
 

@@ -32,6 +32,8 @@ pub(crate) struct Backlog {
 /// A connection: both its directions.
 pub(crate) struct Line {
     serial: u64,
+    /// The node at one of its ends.
+    node: u64,
     /// The addresses of the dialling and the accepting end.
     ends: [SocketAddr; 2],
     /// Towards each of them.
@@ -62,6 +64,41 @@ struct Pipe {
     last: Instant,
     /// Written bytes that are not yet a complete message.
     partial: Vec<u8>,
+}
+
+/// Bytes of a stream on their way to one side, or with `None` its end.
+pub(crate) struct Segment {
+    line: Arc<Mutex<Line>>,
+    side: usize,
+    bytes: Option<Bytes>,
+}
+
+impl Segment {
+    /// The node whose link it crosses.
+    pub(crate) fn node(&self) -> u64 {
+        lock(&self.line).node
+    }
+
+    /// Whether its sender still has the connection and its address.
+    pub(crate) fn is_retransmitted(&self) -> bool {
+        lock(&self.line).state == State::Intact
+    }
+
+    /// Records that it waits for a dead link, and may never arrive.
+    pub(crate) fn note_delay(&self, wire: &Wire) {
+        wire.effects.count(Kind::DeadLink);
+        lock(&self.line).harm(wire);
+        if let Some(number) = self.bytes.as_ref().and_then(|bytes| SipText::read(bytes)?.number) {
+            wire.effects.lose(number);
+        }
+    }
+
+    pub(crate) fn deliver(self, wire: &Wire) {
+        match &self.bytes {
+            Some(bytes) => wire.piece(&self.line, self.side, bytes),
+            None => wire.piece_end(&self.line, self.side),
+        }
+    }
 }
 
 /// All connections of a world.
@@ -121,14 +158,17 @@ impl Wire {
                 return Err(io::ErrorKind::TimedOut.into());
             };
             let mut again = SYN_AGAIN;
-            let backlog = loop {
+            let (acceptor, backlog) = loop {
                 self.clock.sleep_until(self.arrival()).await;
                 let listener = self.listener(destination);
-                let is_ignored = listener.as_ref().is_some_and(|backlog| lock(backlog).ignores_attempts);
-                if let Some(backlog) = listener
+                let is_ignored = self.has_dead_link(life.node())
+                    || listener.as_ref().is_some_and(|(node, backlog)| {
+                        lock(backlog).ignores_attempts || self.has_dead_link(*node)
+                    });
+                if let Some(listener) = listener
                     && !is_ignored
                 {
-                    break backlog;
+                    break listener;
                 }
                 if planted("unheld-address-refuses") {
                     return Err(io::ErrorKind::ConnectionRefused.into());
@@ -142,7 +182,7 @@ impl Wire {
                 self.clock.sleep_until(self.clock.now() + again).await;
                 again *= 2;
             };
-            let line = lock(&self.lines).add(from, to);
+            let line = lock(&self.lines).add(from, to, acceptor.max(life.node()));
             let near = MemoryStream {
                 line: line.clone(),
                 side: 0,
@@ -208,7 +248,7 @@ impl Wire {
     }
 
     /// A piece of a stream arrives.
-    pub(crate) fn piece(&self, line: &Mutex<Line>, side: usize, bytes: &[u8]) {
+    fn piece(&self, line: &Mutex<Line>, side: usize, bytes: &[u8]) {
         let mut line = lock(line);
         // What a node had sent before it lost its address still arrives.
         let is_for_peer = matches!(line.state, State::Orphaned(lost) if lost.is_inbound == (side == 0));
@@ -227,7 +267,7 @@ impl Wire {
     }
 
     /// Delivers the end of the stream from the other side.
-    pub(crate) fn piece_end(&self, line: &Mutex<Line>, side: usize) {
+    fn piece_end(&self, line: &Mutex<Line>, side: usize) {
         let mut line = lock(line);
         if line.state == State::Intact {
             line.harm(self);
@@ -239,11 +279,11 @@ impl Wire {
 }
 
 impl Lines {
-    fn add(&mut self, from: SocketAddr, to: SocketAddr) -> Arc<Mutex<Line>> {
+    fn add(&mut self, from: SocketAddr, to: SocketAddr, node: u64) -> Arc<Mutex<Line>> {
         self.made += 1;
         let pipes = <[Pipe; 2]>::default();
         let (state, broken) = (State::Intact, [false; 2]);
-        let line = Line { serial: self.made, ends: [from, to], pipes, state, broken };
+        let line = Line { serial: self.made, node, ends: [from, to], pipes, state, broken };
         let line = Arc::new(Mutex::new(line));
         self.all.push(Arc::downgrade(&line));
         line
@@ -289,7 +329,8 @@ struct MemoryStream {
 }
 
 impl MemoryStream {
-    fn launch(&self, line: &mut Line, cargo: InTransit) {
+    fn launch(&self, line: &mut Line, bytes: Option<Bytes>) {
+        let cargo = InTransit::Segment(Segment { line: self.line.clone(), side: 1 - self.side, bytes });
         let pipe = &mut line.pipes[1 - self.side];
         pipe.last = self.wire.launch(pipe.last + Duration::from_nanos(1), cargo);
     }
@@ -370,7 +411,8 @@ impl Drop for MemoryStream {
         line.harm(&self.wire);
         self.wire.effects.broke(line.serial);
         if line.state == State::Intact
-            && !self.wire.guards.has(self.life.node(), self.local.ip())
+            && (!self.wire.guards.has(self.life.node(), self.local.ip())
+                || self.wire.has_dead_link(self.life.node()))
             && self.life.node() != 0
         {
             line.state = State::Orphaned(LostConnection {
@@ -380,8 +422,7 @@ impl Drop for MemoryStream {
             });
             return;
         }
-        let cargo = InTransit::End { line: self.line.clone(), side: 1 - self.side };
-        self.launch(&mut line, cargo);
+        self.launch(&mut line, None);
     }
 }
 
@@ -429,8 +470,7 @@ impl Stream for MemoryStream {
             let way = Hop { from: self.local, to: self.remote, line: Some(serial) };
             self.wire.says(&self.life, way, &piece);
             if line.state == State::Intact {
-                let cargo = InTransit::Piece { line: self.line.clone(), side: 1 - self.side, bytes: piece };
-                self.launch(&mut line, cargo);
+                self.launch(&mut line, Some(piece));
             } else {
                 self.swallow(&mut line, &piece);
             }

@@ -29,7 +29,7 @@ pub enum IdentityError {
     )]
     EmptySecret,
     /// The file of a secret that succeeds another is incomplete.
-    #[error("it is not as `banyan node new-secret` wrote it: copy it again")]
+    #[error("the file is truncated or damaged: copy it again")]
     DamagedSecret,
     /// No certificate is in the file.
     #[error("[cluster] certificate holds no certificate in PEM form: {0}")]

@@ -16,7 +16,9 @@ pub enum Refusal {
     )]
     Stranger,
     /// A certificate of either side is outside its validity period.
-    #[error("its or our cluster.certificate has expired or is not valid yet; renew it, or correct the clock")]
+    #[error(
+        "the peer's or this node's cluster.certificate has expired or is not valid yet; renew it, or correct the clock"
+    )]
     Expired,
     /// It, or we, do not know the other as a member.
     #[error("one of us does not count the other among its peers (yet)")]

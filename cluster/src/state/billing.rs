@@ -189,13 +189,15 @@ impl<'a> Bookkeeper<'a> {
         Bookkeeper { billing, calendar, balances, history, resources, now, is_on }
     }
 
-    /// Replaces so many of the last holdings of each tenant by one entry of today.
+    /// Merges each tenant's last `count` journal entries into one dated today.
     pub(super) fn move_to_today(&mut self, entries: &BTreeMap<Name, u32>) {
         let today = self.now.0.div_euclid(DAY_MS);
         for (tenant, count) in entries {
             let holdings = &mut self.billing.journal(tenant).holdings;
             let mut misdated = holdings.split_off(holdings.len().saturating_sub(*count as usize));
-            holdings.extend(misdated.pop().map(|(_, last)| (today, last)));
+            if let Some((_, last)) = misdated.pop() {
+                holdings.push((today, last));
+            }
             self.add_to_history(&(tenant, today));
         }
     }

@@ -25,12 +25,15 @@ pub struct Calendar {
     settled_until: ClusterTime,
     /// Calendar time minus elapsed time.
     offset_ms: i64,
+    /// Whether a majority of the clocks agreed on that.
+    is_agreed: bool,
     /// The sum of all outages.
     lost_ms: u64,
-    /// The latest outages, oldest first.
+    /// The latest outages for which calls are billed, oldest first.
     outages: VecDeque<Outage>,
     /// The calls that windows have counted in a term whose outage is not reported yet.
     counted: BTreeMap<Name, u32>,
+    unmeasured: Option<Unmeasured>,
     /// The offset before the last leap forward.
     offset_before_leap_ms: Option<i64>,
     setback: Option<Setback>,
@@ -41,6 +44,13 @@ pub struct Calendar {
 struct Outage {
     after: ClusterTime,
     length_ms: u64,
+}
+
+/// An outage after which the clocks were behind the calendar. Their correction shows its length.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Unmeasured {
+    until: ClusterTime,
+    offset_before_ms: i64,
 }
 
 /// A leap backward that undid no leap forward. The new date may be the wrong one.
@@ -61,6 +71,10 @@ pub struct CalendarReport {
     pub offset_ms: i64,
     /// The time that was not counted since the last term with a report.
     pub lost_ms: u64,
+    /// Whether a majority of the clocks agree on the offset.
+    pub is_agreed: bool,
+    /// Whether the lost time is certain enough to be billed.
+    pub is_billed: bool,
 }
 
 /// The entries that a report shows to have a wrong time.
@@ -86,6 +100,11 @@ impl Calendar {
     /// Calendar time minus elapsed time.
     pub fn offset_ms(&self) -> i64 {
         self.offset_ms
+    }
+
+    /// Whether a majority of the clocks agreed on the offset.
+    pub fn is_agreed(&self) -> bool {
+        self.is_agreed
     }
 
     /// The calendar time at an elapsed time since the last report.
@@ -121,11 +140,15 @@ impl Calendar {
         if self.is_settled(term) {
             self.settled_until = now;
         }
+        if self.unmeasured.is_some_and(|outage| now.since(outage.until) > CORRECTED_WITHIN) {
+            self.unmeasured = None;
+            self.counted.clear();
+        }
     }
 
     /// Notes that a trunk's windows have counted a call in this term.
     pub(super) fn note_call(&mut self, term: u64, trunk: &Name) {
-        if self.is_kept() && !self.is_settled(term) {
+        if self.is_kept() && (!self.is_settled(term) || self.unmeasured.is_some()) {
             *self.counted.entry(trunk.clone()).or_default() += 1;
         }
     }
@@ -150,29 +173,50 @@ impl Calendar {
         } else {
             self.kept_since = now;
         }
-        let counted = std::mem::take(&mut self.counted);
-        let mut has_outage =
-            self.is_kept() && !self.is_settled(report.term) && report.lost_ms >= OUTAGE_MS_MIN;
+        let mut lost_ms = self.measure_outage(report, now);
         if planted("outage-not-counted") {
-            has_outage = false;
+            lost_ms = 0;
         }
-        if has_outage {
-            if self.outages.len() == OUTAGES_MAX {
-                self.outages.pop_front();
+        if lost_ms >= OUTAGE_MS_MIN {
+            if report.is_billed && !self.is_settled(report.term) {
+                if self.outages.len() == OUTAGES_MAX {
+                    self.outages.pop_front();
+                }
+                self.outages.push_back(Outage { after: self.settled_until, length_ms: lost_ms });
             }
-            self.outages.push_back(Outage { after: self.settled_until, length_ms: report.lost_ms });
-            self.lost_ms = self.lost_ms.saturating_add(report.lost_ms);
-            misdated.calls = counted;
+            self.lost_ms = self.lost_ms.saturating_add(lost_ms);
+            self.unmeasured = None;
+            misdated.calls = std::mem::take(&mut self.counted);
+        } else if self.unmeasured.is_none() {
+            self.counted.clear();
         }
         self.term = Some(report.term);
         self.settled_until = now;
         self.offset_ms = report.offset_ms;
+        self.is_agreed = report.is_agreed;
         misdated
+    }
+
+    /// The length of the outage that a report shows.
+    fn measure_outage(&mut self, report: &CalendarReport, now: ClusterTime) -> u64 {
+        if !self.is_kept() {
+            return 0;
+        }
+        if self.is_settled(report.term) {
+            let Some(outage) = self.unmeasured else { return 0 };
+            return u64::try_from(report.offset_ms.saturating_sub(outage.offset_before_ms)).unwrap_or(0);
+        }
+        if report.offset_ms < self.offset_ms.saturating_sub(BEHIND_MS_MIN) {
+            self.unmeasured.get_or_insert(Unmeasured { until: now, offset_before_ms: self.offset_ms });
+        }
+        report.lost_ms
     }
 
     /// Follows a change of the offset. If it undoes a setback, returns the journal entries that were made since.
     fn follow_leap(&mut self, offset_ms: i64, now: ClusterTime) -> BTreeMap<Name, u32> {
-        self.setback.take_if(|setback| now.since(setback.at) > SETBACK_MAX);
+        if self.setback.as_ref().is_some_and(|setback| now.since(setback.at) > SETBACK_MAX) {
+            self.setback = None;
+        }
         let reaches = |earlier_ms: i64| offset_ms >= earlier_ms.saturating_sub(LEAP_MS_MIN);
         let step_ms = offset_ms.saturating_sub(self.offset_ms);
         if step_ms > LEAP_MS_MIN {
@@ -204,6 +248,10 @@ impl Calendar {
 
 /// A shorter outage is within the error of its measurement.
 const OUTAGE_MS_MIN: u64 = 100;
+/// Clocks that are this far behind the calendar after an outage can't measure it.
+const BEHIND_MS_MIN: i64 = 2_000;
+/// The time after an outage within which a step of such clocks counts as their correction.
+const CORRECTED_WITHIN: Duration = Duration::from_secs(3_600);
 /// The number of outages that a call can be billed for.
 const OUTAGES_MAX: usize = 64;
 /// Only wall clocks measure an outage of all nodes. If a call outlives one of this length, a wrong date is more likely.
@@ -224,7 +272,8 @@ mod tests {
     }
 
     fn report(calendar: &mut Calendar, term: u64, offset_ms: i64, lost_ms: u64, at_ms: u64) -> Misdated {
-        calendar.apply(&CalendarReport { term, offset_ms, lost_ms }, ClusterTime(at_ms))
+        let report = CalendarReport { term, offset_ms, lost_ms, is_agreed: true, is_billed: true };
+        calendar.apply(&report, ClusterTime(at_ms))
     }
 
     #[test]
@@ -259,6 +308,22 @@ mod tests {
         assert_eq!(billed(2_500, 0), Some(2_500));
         assert_eq!(billed(4_000, 700), Some(1_700));
         assert_eq!(billed(4_001, 700), Some(999));
+    }
+
+    #[test]
+    fn an_outage_that_ends_with_an_old_date_counts_once_that_is_corrected() {
+        let mut calendar = Calendar::default();
+        report(&mut calendar, 1, 0, 0, 1_000);
+        report(&mut calendar, 2, -365 * DAY_MS, 0, 2_000);
+        calendar.note_call(2, &name());
+        assert_eq!(report(&mut calendar, 2, 2 * DAY_MS, 0, 20_000).calls, [(name(), 1)].into());
+        report(&mut calendar, 2, 5 * DAY_MS, 0, 30_000);
+        assert_eq!(calendar.with_outages(ClusterTime(0)), ClusterTime(2 * DAY_MS.unsigned_abs()));
+
+        report(&mut calendar, 3, 0, 0, 40_000);
+        calendar.advance(3, ClusterTime(3_700_000));
+        report(&mut calendar, 3, 9 * DAY_MS, 0, 3_700_000);
+        assert_eq!(calendar.with_outages(ClusterTime(0)), ClusterTime(2 * DAY_MS.unsigned_abs()));
     }
 
     #[test]

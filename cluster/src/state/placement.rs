@@ -32,6 +32,7 @@ pub(super) struct Adopter {
     pub(super) home: HomeId,
     pub(super) epoch: Epoch,
     pub(super) drained: bool,
+    is_impaired: bool,
     region: Option<Name>,
     weight: u64,
 }
@@ -39,7 +40,9 @@ pub(super) struct Adopter {
 impl Adopter {
     /// Chooses the adopter of a call whose home is lost.
     pub(super) fn choose<'a>(all: &'a [Adopter], call: CallId, region: Option<&Name>) -> Option<&'a Adopter> {
-        let class = |it: &Adopter| (it.drained, is_foreign(region, it.region.as_ref()));
+        let class = |adopter: &Adopter| {
+            (adopter.is_impaired, adopter.drained, is_foreign(region, adopter.region.as_ref()))
+        };
         let draw = |it: &Adopter| score(b'c', &call.0.to_le_bytes(), it.node);
         let first = all.iter().min_by_key(|it| (class(it), std::cmp::Reverse(draw(it)), it.node))?;
         let equals = || all.iter().filter(|it| class(it) == class(first));
@@ -100,6 +103,35 @@ impl State {
             let others = self.adopters().iter().any(|it| it.node != node && !it.drained);
             let drains = state.drained.is_some() && others;
             held().find(|(_, home)| drains && home.is_fixed_of(node)).map(|(id, _)| *id)
+        })
+    }
+
+    /// The home at a node's own address, if a node that can carry calls would adopt its calls.
+    pub fn own_home_to_evacuate(&self, node: NodeId) -> Option<HomeId> {
+        let is_better = |adopter: &Adopter| adopter.node != node && !adopter.drained && !adopter.is_impaired;
+        if !self.version().avoids_impaired_nodes() || !self.adopters().iter().any(is_better) {
+            return None;
+        }
+        let mut homes = self.roster.homes().iter();
+        homes.find(|(_, home)| home.holder == Some(node) && home.is_fixed_of(node)).map(|(id, _)| *id)
+    }
+
+    /// Whether a node must be able to take floating homes: it has one that it would lose otherwise, or the holder
+    /// of one is leaving and has no other taker.
+    pub fn needs_for_homes(&self, node: NodeId) -> bool {
+        self.roster.homes().iter().any(|(id, home)| {
+            let Some(holder) = home.floating().and(home.holder) else { return false };
+            if holder == node {
+                return self.roster.nodes().keys().any(|other| *other != node && self.can_hold(*other, *id));
+            }
+            let is_leaving = self
+                .roster
+                .nodes()
+                .get(&holder)
+                .is_some_and(|holder| holder.exhausted || holder.drained.is_some());
+            is_leaving
+                && self.can_hold(node, *id)
+                && self.taker(*id, Place::Yielded).is_none_or(|taker| taker == node)
         })
     }
 
@@ -176,6 +208,7 @@ impl State {
         let best = able.min_by_key(|(node, state)| {
             let score = score(b'h', home.name.as_bytes(), **node);
             (
+                state.exhausted && self.version().avoids_impaired_nodes(),
                 state.drained.is_some(),
                 state.exhausted,
                 shares.rank(**node, state),
@@ -214,6 +247,7 @@ impl State {
                 home: *home,
                 epoch: held.epoch,
                 drained,
+                is_impaired: state.exhausted && self.version().avoids_impaired_nodes(),
                 region,
                 weight: state.seat.weight.get().into(),
             })

@@ -329,7 +329,7 @@ impl Keeper {
         account.key_thumbprint().clone_into(&mut shared.thumbprint);
         *notes =
             self.share(*notes, shared).await.ok_or_else(|| "another node has begun an order".to_owned())?;
-        // This node's own loop does not look before the order has ended.
+        // The local poll loop is blocked until the order ends, so set the thumbprint here.
         self.thumbprint.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&shared.thumbprint);
         // Any node may be asked, and the last of them looks this much later.
         tokio::time::sleep(LOOK * 3).await;

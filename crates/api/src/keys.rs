@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 /// The keys of a node, as it last reported them.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct KeyRow {
-    pub(crate) node: u64,
+    node: u64,
     /// The fingerprint of `cluster.secret_file`
     secret: Option<String>,
     /// The fingerprint of `cluster.secondary_secret_file`
@@ -16,7 +16,6 @@ pub(crate) struct KeyRow {
     under_secondary: usize,
     /// When the file of each setting expires
     certificates: Vec<ExpiryRow>,
-    pub(crate) warnings: Vec<KeyWarningRow>,
 }
 
 /// When a file of certificates expires.
@@ -27,23 +26,11 @@ pub(crate) struct ExpiryRow {
     expires_at: String,
 }
 
-/// A warning about a certificate or secret.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct KeyWarningRow {
-    /// bad or note
-    pub(crate) level: &'static str,
-    pub(crate) what: String,
-}
-
 /// A row for each node that has reported its keys.
 pub(crate) fn rows(node: &NodeHandle) -> Vec<KeyRow> {
     let expiry = |file: node::CertificateExpiry| ExpiryRow {
         setting: file.setting,
         expires_at: file.expires.to_rfc3339(),
-    };
-    let warning = |warning: node::KeyWarning| KeyWarningRow {
-        level: if warning.is_urgent { "bad" } else { "note" },
-        what: warning.text,
     };
     let mut rows = Vec::new();
     for (id, report) in node.key_reports() {
@@ -53,7 +40,6 @@ pub(crate) fn rows(node: &NodeHandle) -> Vec<KeyRow> {
             secondary_secret: report.secret.and_then(|secret| secret.secondary),
             under_secondary: report.under_secondary,
             certificates: report.certificates.into_iter().map(expiry).collect(),
-            warnings: report.warnings.into_iter().map(warning).collect(),
         });
     }
     rows

@@ -71,7 +71,9 @@ pub(crate) struct NodeProblem {
     /// What it concerns, as the label `of` of the metric `banyan_health`
     of: &'static str,
     /// Whether the node can't carry calls because of it
-    pub(crate) stops_calls: bool,
+    stops_calls: bool,
+    /// bad or note
+    pub(crate) level: &'static str,
     pub(crate) message: String,
 }
 
@@ -79,7 +81,8 @@ impl From<&node::Problem> for NodeProblem {
     fn from(problem: &node::Problem) -> NodeProblem {
         NodeProblem {
             of: problem.aspect.name(),
-            stops_calls: problem.stops_calls,
+            stops_calls: problem.stops_calls(),
+            level: if problem.severity == node::Severity::Note { "note" } else { "bad" },
             message: problem.message.clone(),
         }
     }
@@ -119,7 +122,7 @@ pub(crate) struct Status {
     /// Groups of a few nodes that keep calls, where `cluster.shard_size` is set
     pub(crate) shards: Vec<ShardRow>,
     /// The certificates and secrets of each node, with their warnings
-    pub(crate) keys: Vec<KeyRow>,
+    keys: Vec<KeyRow>,
 }
 
 /// A group of a few nodes that keeps calls.

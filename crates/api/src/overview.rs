@@ -167,8 +167,7 @@ fn of_members(status: &Status) -> Vec<Alert> {
     alerts.extend(status.warning.iter().map(|warning| alert("bad", "cluster", None, warning)));
     for node in &status.nodes {
         for problem in &node.problems {
-            let level = if problem.stops_calls { "bad" } else { "note" };
-            alerts.push(alert(level, "node", node.name.as_deref(), &problem.message));
+            alerts.push(alert(problem.level, "node", node.name.as_deref(), &problem.message));
         }
         let level = match node.state {
             "ready" => continue,
@@ -176,11 +175,6 @@ fn of_members(status: &Status) -> Vec<Alert> {
             _ => "note",
         };
         alerts.push(alert(level, "node", Some(node.name.as_deref().unwrap_or_default()), node.state));
-    }
-    for keys in &status.keys {
-        let name =
-            status.nodes.iter().find(|node| node.id == keys.node).and_then(|node| node.name.as_deref());
-        alerts.extend(keys.warnings.iter().map(|warning| alert(warning.level, "node", name, &warning.what)));
     }
     alerts
 }

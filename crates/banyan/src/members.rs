@@ -57,7 +57,7 @@ fn status(client: &Client, format: Format) -> Result {
         Format::Table => {
             say(&headline(&status));
             say(&format!("\n{}", output::table(&nodes, COLUMNS)));
-            say_problems(&nodes);
+            print_problems(&nodes);
             say(&format!("\n{}", kernel_path(&status)));
             if nodes.iter().any(is_seated) {
                 say(&format!("\n{}", output::table(&nodes, SEATS)));
@@ -82,7 +82,7 @@ fn status(client: &Client, format: Format) -> Result {
 }
 
 /// Prints a line for each problem of these nodes.
-fn say_problems(nodes: &[Value]) {
+fn print_problems(nodes: &[Value]) {
     let mut lines = String::new();
     for node in nodes {
         for problem in node["problems"].as_array().into_iter().flatten() {
@@ -94,21 +94,10 @@ fn say_problems(nodes: &[Value]) {
     }
 }
 
-/// Prints the nodes' secrets during a replacement, and the warnings about their certificates and secrets.
+/// Prints the nodes' secrets during a replacement.
 fn print_keys(rows: &[Value]) {
     if rows.iter().any(|row| row.get("secondary_secret").is_some_and(Value::is_string)) {
         say(&format!("\n{}", output::table(rows, SECRETS)));
-    }
-    let mut warnings = String::new();
-    for row in rows {
-        let node = row.get("node").and_then(Value::as_u64).unwrap_or_default();
-        let listed = row.get("warnings").and_then(Value::as_array).into_iter().flatten();
-        for what in listed.filter_map(|warning| warning.get("what")?.as_str()) {
-            warnings += &format!("\nwarning: node {node}: {what}");
-        }
-    }
-    if !warnings.is_empty() {
-        say(&warnings);
     }
 }
 

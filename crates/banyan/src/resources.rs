@@ -103,7 +103,7 @@ fn certificates(source: &Source) -> Vec<Problem> {
     let now = env::Clock::wall(&node::SystemClock::start());
     for file in files {
         let path: Vec<&str> = file.setting.split('.').take(3).collect();
-        let found = file.warning(now).and_then(|warning| config::problem_at(source, &path, warning.text));
+        let found = file.warning(now).and_then(|warning| config::problem_at(source, &path, warning.message));
         problems.extend(found.map(|problem| Problem { severity: Severity::Warning, ..problem }));
     }
     problems

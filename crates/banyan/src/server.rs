@@ -88,11 +88,11 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let links = links(file, key.clone())?;
     world.frames = links.clone().map(|links| links as Arc<dyn env::Frames>);
     let keeper = keeper(file, clock.clone()).await?;
-    let guards = match (&file.cluster, &keeper) {
-        (Some(cluster), Some(keeper)) if keeper.has_guard() => Some(guard::bind(cluster.listen).await?),
-        _ => None,
-    };
-    world.addresses = keeper.clone().map(|keeper| keeper as Arc<dyn env::Addresses>);
+    let notices = notice_listener(file, keeper.as_deref()).await?;
+    if let Some(keeper) = keeper.as_ref().filter(|keeper| keeper.has_addresses()) {
+        world.addresses = Some(keeper.clone());
+    }
+    let web = world.documents.clone();
     // While the node waits for the others, the API reports that.
     let seat = Arc::new(OnceLock::new());
     let http = http
@@ -108,7 +108,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
         started = Node::start(world, config) => started.map_err(|error| Failure::No(error.to_string()))?,
     };
     signals.orders = crate::orders::start(&node, file, certificates.as_ref(), clock.clone())?;
-    monitor.start(node.clone()).await;
+    monitor.start(node.clone(), web).await;
     let _ = seat.set(node.clone());
     watch(&node, file);
     crate::recordings::tend(&node);
@@ -118,7 +118,9 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     if let (Some(keeper), Some(key)) = (keeper.clone(), key.as_ref()) {
         tokio::spawn(keeper.outlive(node.clone(), key.primary.guards()));
         let accepted = key.accepted().map(ClusterKey::guards).collect();
-        guards.map(|listener| tokio::spawn(guard::hear(listener, accepted, node.clone())));
+        if let Some(listener) = notices {
+            tokio::spawn(guard::hear(listener, accepted, node.clone()));
+        }
     }
     announce(&node, file, http.local());
     systemd::ready();
@@ -161,7 +163,17 @@ fn watch(node: &NodeHandle, file: &NodeFile) {
     if let Err(error) = node::world::machine::watch(node, &file.node.data_dir) {
         tracing::warn!(%error, "nobody looks at what the machine has left");
     }
-    let of_homes = places(file).into_values().filter_map(|place| match place {
+    let id = file.node.id;
+    let mut places = places(file);
+    for home in file.homes.iter().filter(|home| !home.nodes.is_empty() && !home.nodes.contains(&id)) {
+        places.remove(&home.address.addr());
+        for interface in
+            file.interfaces.iter().filter(|interface| interface.home.as_ref() == Some(&home.name))
+        {
+            places.retain(|address, _| interface.ips().all(|ip| ip != *address));
+        }
+    }
+    let of_homes = places.into_values().filter_map(|place| match place {
         Place::Interface(name) => Some(name),
         Place::Hook(_) => None,
     });
@@ -408,11 +420,29 @@ fn places(file: &NodeFile) -> BTreeMap<IpAddr, Place> {
 
 async fn keeper(file: &NodeFile, clock: Arc<SystemClock>) -> Result<Option<Arc<Keeper>>> {
     let places = places(file);
-    if places.is_empty() {
+    let sends_notices = file.cluster.is_some() && !file.homes.is_empty();
+    if places.is_empty() && !sends_notices {
         return Ok(None);
     }
-    let keeper = Keeper::start(places, clock).await;
+    let keeper = Keeper::start(places, sends_notices, clock).await;
     keeper.map(Some).map_err(|error| Failure::No(format!("the homes' addresses can't be kept: {error}")))
+}
+
+/// Binds the port for the death notices of other nodes, if this one has a guard.
+async fn notice_listener(
+    file: &NodeFile,
+    keeper: Option<&Keeper>,
+) -> Result<Option<tokio::net::TcpListener>> {
+    let (Some(cluster), Some(keeper)) = (&file.cluster, keeper) else { return Ok(None) };
+    match guard::bind(cluster.listen).await {
+        Ok(listener) => Ok(Some(listener)),
+        Err(error) if keeper.has_interfaces() => Err(error),
+        // Such a node started without this port in release 0.4.
+        Err(error) => {
+            tracing::warn!(?error, "the death of another node is detected only by its silence");
+            Ok(None)
+        }
+    }
 }
 
 fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Option<ClusterConfig>> {

@@ -77,7 +77,7 @@ pub(crate) struct Obstacles {
 impl Obstacles {
     /// Notes that the process relays a stream because of this.
     pub fn note(&mut self, now: Instant, obstacle: Obstacle) {
-        if self.is_news(now, &obstacle) {
+        if self.should_log(now, &obstacle) {
             tracing::warn!("the process relays media that the kernel could forward: {obstacle}");
         }
         self.present.insert(obstacle, now);
@@ -85,8 +85,8 @@ impl Obstacles {
 
     /// Notes that the kernel forwards a stream in spite of this.
     pub fn note_ignored(&mut self, now: Instant, obstacle: &Obstacle) {
-        if self.is_news(now, obstacle) {
-            tracing::warn!("{obstacle}; the kernel forwards it nevertheless, until media.kernel is \"auto\"");
+        if self.should_log(now, obstacle) {
+            tracing::warn!("{obstacle}; the kernel forwards it because media.kernel is \"on\"");
         }
     }
 
@@ -106,7 +106,7 @@ impl Obstacles {
         (!reasons.is_empty()).then(|| reasons.join("; and "))
     }
 
-    fn is_news(&mut self, now: Instant, obstacle: &Obstacle) -> bool {
+    fn should_log(&mut self, now: Instant, obstacle: &Obstacle) -> bool {
         if self.logged.contains_key(obstacle) {
             return false;
         }

@@ -105,6 +105,7 @@ impl Node {
         parts.trunks.start()?;
         listener.attach(&parts);
         let node = NodeHandle { parts };
+        node.parts.site.follow_clocks(node.parts.reporter.clocks().survey());
         node.run_background();
         let held = node.parts.site.cluster.held();
         let fixed = held.iter().find(|(held, floating)| held.name == own.name && floating.is_none());
@@ -258,7 +259,8 @@ impl NodeHandle {
     }
 
     /// Publishes the state of this node's certificates and secrets.
-    pub fn set_key_report(&self, report: crate::KeyReport) {
+    pub fn set_key_report(&self, report: crate::KeyReport, problems: Vec<crate::Problem>) {
+        self.parts.site.health.replace(self.parts.site.now(), crate::Aspect::Keys, problems);
         self.parts.reporter.keys.set_own(report);
     }
 
@@ -539,13 +541,15 @@ async fn housekeeping(parts: Arc<Parts>) {
     let mut suspended_calls = SuspendedCalls::default();
     loop {
         parts.site.world.spawn.sleep_until(parts.site.now().next_tick(HOUSEKEEPING)).await;
-        parts.site.follow_clocks(parts.reporter.clocks().majority());
+        parts.site.follow_clocks(parts.reporter.clocks().survey());
         parts.responses.expire(parts.site.now());
         parts.transport.expire();
         parts.keeper.share_homes().await;
         if !parts.keeper.has_departed() {
             parts.site.report_impairment();
-            parts.site.cluster.reclaim().await;
+            if !parts.site.health.is_disconnected() {
+                parts.site.cluster.reclaim().await;
+            }
             parts.site.cluster.cluster().set_placement(&parts.site.config.seat);
         }
         parts.keeper.end_reservations();

@@ -20,7 +20,10 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $sip := dict "listen" (list (printf "udp://%s:5060" $host) (printf "tcp://%s:5060" $host)) "domain" $values.domain -}}
 {{- $media := dict "address" $node.address -}}
 {{- $file := dict "node" (dict "id" (int $node.id) "data_dir" "/data") "sip" $sip "media" $media -}}
-{{- $_ := set $file "cluster" (dict "listen" (printf "%s:7000" $host) "peers" $peers "secret_file" "/etc/banyan/secret/key") -}}
+{{- $_ := set $file "cluster" (dict "listen" (printf "%s:7000" $host) "peers" $peers "secret_file" (printf "/etc/banyan/secret/%s" ($values.clusterSecretKey | default "key"))) -}}
+{{- with $values.secondarySecretKey -}}
+  {{- $_ := set $file.cluster "secondary_secret_file" (printf "/etc/banyan/secret/%s" .) -}}
+{{- end -}}
 {{- with $node.advertise -}}
   {{- $_ := set $sip "advertise" (include "banyan.host" .) -}}
   {{- $_ := set $media "advertise" . -}}

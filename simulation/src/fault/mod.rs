@@ -50,6 +50,8 @@ pub enum Kind {
     FarApart,
     /// The NAT of a caller gives its SIP another port.
     NatRebinding,
+    /// A node's link for SIP and media passes nothing, while its links to the other nodes work.
+    DeadLink,
     /// A process dies and is started again.
     Crash,
     /// A process dies while its log is being written.
@@ -60,6 +62,8 @@ pub enum Kind {
     CrashOfTwo,
     /// All processes die within a moment.
     PowerCut,
+    /// All processes die, and stay down for longer than transactions and most windows last.
+    LongOutage,
     /// A process stands still for less than its lease.
     ShortPause,
     /// A process stands still for longer than its lease, and goes on.
@@ -146,16 +150,17 @@ pub enum Kind {
 
 use Kind::{
     BitFlip, Cancel, ClockDrift, ClockJump, ClockWrong, CopyRestored, Corruption, Crash, CrashAtSync,
-    CrashOfTwo, Delay, DiskFull, DiskLost, DiskWiped, DnsEmpty, DnsFlip, DnsNxdomain, DrainAndResume,
-    Duplication, FarApart, Flapping, ForcedRemoval, FsyncError, Glare, GuardDead, GuardMute, IdReused,
-    Isolation, LateAnswer, LeaderDeposed, LimitLowered, LongPause, Loss, LostAck, MemberAdded, MemberRemoved,
-    Mtu, NatRebinding, OldProgram, OneWay, Overload, PeerCut, PowerCut, ReadError, Reapplication, Refusal,
-    Reinvite, Reordering, Restart, RollingUpgrade, ShardCrash, ShardCrashAtInvite, ShardMoved, ShardSplit,
-    ShortPause, SlowDisk, SlowLink, TcpHalfOpen, TcpReset, TornWrite, WrongRemoved,
+    CrashOfTwo, DeadLink, Delay, DiskFull, DiskLost, DiskWiped, DnsEmpty, DnsFlip, DnsNxdomain,
+    DrainAndResume, Duplication, FarApart, Flapping, ForcedRemoval, FsyncError, Glare, GuardDead, GuardMute,
+    IdReused, Isolation, LateAnswer, LeaderDeposed, LimitLowered, LongOutage, LongPause, Loss, LostAck,
+    MemberAdded, MemberRemoved, Mtu, NatRebinding, OldProgram, OneWay, Overload, PeerCut, PowerCut,
+    ReadError, Reapplication, Refusal, Reinvite, Reordering, Restart, RollingUpgrade, ShardCrash,
+    ShardCrashAtInvite, ShardMoved, ShardSplit, ShortPause, SlowDisk, SlowLink, TcpHalfOpen, TcpReset,
+    TornWrite, WrongRemoved,
 };
 
 /// Each kind in its order, with its name and what it does.
-static CATALOGUE: [(Kind, &str, &str); 61] = [
+static CATALOGUE: [(Kind, &str, &str); 63] = [
     (Loss, "loss", "1-30 % of SIP datagrams are lost"),
     (Duplication, "duplication", "1-30 % of SIP datagrams come twice"),
     (Reordering, "reordering", "5-50 % of SIP datagrams are up to 200 ms late"),
@@ -179,11 +184,13 @@ static CATALOGUE: [(Kind, &str, &str); 61] = [
         "nat-rebinding",
         "the NAT of a caller gives its SIP another port, and drops what comes to the old one",
     ),
+    (DeadLink, "dead-link", "a node's link for SIP and media passes nothing for 0.5-12 s"),
     (Crash, "crash", "a process dies without a word; back after 0.2-8 s"),
     (CrashAtSync, "crash-at-sync", "a process dies while a write of its log is under way"),
     (TornWrite, "torn-write", "of the write that a crash met, a part is on disk"),
     (CrashOfTwo, "crash-of-two", "two processes die within 50 ms: no quorum for 0.2-6 s"),
     (PowerCut, "power-cut", "all processes die within 50 ms; back after 0.2-5 s"),
+    (LongOutage, "long-outage", "all processes die after the other faults; back after 35-125 s"),
     (ShortPause, "short-pause", "a process stands still for 10-200 ms"),
     (LongPause, "long-pause", "a process stands still for 0.25-12 s, and goes on"),
     (Restart, "restart", "a process is told to stop, ends in order, and is started again"),
@@ -264,6 +271,7 @@ impl Kind {
                 | CrashAtSync
                 | CrashOfTwo
                 | PowerCut
+                | LongOutage
                 | ShardCrash
                 | ShardCrashAtInvite
                 | ForcedRemoval

@@ -54,6 +54,7 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
     faults.extend(mistakes(plan));
     faults.extend(distance::rebindings(plan, false));
     faults.extend(of_shards(plan));
+    faults.extend(of_sites(plan));
     faults.sort_by_key(|fault| (fault.from, fault.kind));
     faults
 }
@@ -99,7 +100,13 @@ fn is_drawn(kind: Kind) -> bool {
         && !kind.needs_shards()
         && !matches!(
             kind,
-            Kind::TornWrite | Kind::TcpReset | Kind::TcpHalfOpen | Kind::FarApart | Kind::NatRebinding
+            Kind::TornWrite
+                | Kind::TcpReset
+                | Kind::TcpHalfOpen
+                | Kind::FarApart
+                | Kind::NatRebinding
+                | Kind::DeadLink
+                | Kind::LongOutage
         )
 }
 
@@ -139,7 +146,10 @@ const fn weight(kind: Kind) -> u64 {
 /// The maximum number of repetitions of a kind.
 const fn repeats_max(kind: Kind) -> u64 {
     match kind {
-        Kind::Overload | Kind::Reapplication | Kind::PowerCut | Kind::ShardCrashAtInvite => 2,
+        Kind::LongOutage => 1,
+        Kind::Overload | Kind::Reapplication | Kind::PowerCut | Kind::ShardCrashAtInvite | Kind::DeadLink => {
+            2
+        }
         Kind::DiskWiped | Kind::IdReused | Kind::WrongRemoved | Kind::CopyRestored => 2,
         Kind::ClockDrift | Kind::DnsEmpty | Kind::DnsFlip | Kind::DnsNxdomain => 3,
         Kind::ShortPause | Kind::ClockJump | Kind::OldProgram | Kind::Restart => 8,
@@ -213,11 +223,24 @@ fn of_shards(plan: &Plan) -> Vec<Fault> {
     faults
 }
 
+/// Draws dead links for one world in four, and a long outage for one in twelve, from a separate random stream.
+fn of_sites(plan: &Plan) -> Vec<Fault> {
+    let mut rng = Rng::from_u64(plan.seed ^ SITES);
+    let mut faults = Vec::new();
+    for (kind, one_of) in [(Kind::DeadLink, 4), (Kind::LongOutage, 12)] {
+        if rng.below(one_of) == 0 && Mood::of(plan) != Mood::Orders {
+            trouble(&mut rng, plan, kind, &mut faults);
+        }
+    }
+    faults
+}
+
 fn fault(rng: &mut Rng, plan: &Plan, kind: Kind, from: Instant) -> Fault {
     let (least, most) = lasts_ms(kind);
     let lasting = Duration::from_millis(least + rng.below(most - least + 1));
     let (from, until) = match kind {
         Kind::ClockDrift => (Instant::ZERO, CALM),
+        Kind::LongOutage => (CALM, CALM + lasting),
         _ => (from, (from + lasting).min(CALM)),
     };
     Fault { kind, from, until, who: who(kind, rng, plan), amount: amount(kind, rng, plan) }
@@ -233,6 +256,7 @@ const fn lasts_ms(kind: Kind) -> (u64, u64) {
         // For longer than a home waits for its calls, and than a caller takes to repeat its INVITE then.
         Kind::ShardCrashAtInvite => (4_000, 9_000),
         Kind::PowerCut => (200, 5_000),
+        Kind::LongOutage => (35_000, 125_000),
         Kind::ShortPause => (10, 200),
         Kind::LongPause => (250, 12_000),
         Kind::DiskFull => (200, 6_000),
@@ -255,6 +279,8 @@ fn who(kind: Kind, rng: &mut Rng, plan: &Plan) -> Who {
         Kind::PeerCut => Who::Peer(rng.below((plan.callers.len() + plan.callees.len()) as u64) as usize),
         Kind::LeaderDeposed => Who::Leader,
         Kind::ClockDrift => Who::Node(1 + rng.below(plan.nodes)),
+        Kind::DeadLink if rng.below(2) == 0 => Who::Holder,
+        Kind::DeadLink => Who::Node(1 + rng.below(plan.nodes)),
         // Guards matter where there are addresses, and calls come there.
         Kind::GuardDead | Kind::GuardMute | Kind::ShardCrashAtInvite => Who::Holder,
         Kind::Isolation
@@ -327,6 +353,8 @@ const STREAMS: u64 = 0x57EA_0157_EA01_57EA;
 const MISTAKES: u64 = 0x0095_1A4E_0095_1A4E;
 /// Separates the random stream for shard faults.
 const SHARDS: u64 = 0x05A4_D505_A4D5_05A4;
+/// Separates the random stream for dead links and long outages.
+const SITES: u64 = 0x0051_7E50_0051_7E50;
 /// The maximum number of fault series in a run.
 const TROUBLES_MAX: u64 = 34;
 const CALM_TROUBLES_MAX: u64 = 2;

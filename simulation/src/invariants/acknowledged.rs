@@ -120,7 +120,8 @@ impl Acknowledged {
 
     /// Records a callee's retransmitted 2xx. Returns its wait for the ACK, if that exceeds `PATIENCE`.
     fn repeats(&mut self, at: Instant, message: &SipText<'_>) -> Option<Duration> {
-        if at < CALM + SETTLES {
+        let calm = self.troubles.iter().map(|fault| fault.until).fold(CALM, Instant::max);
+        if at < calm + SETTLES {
             return None;
         }
         let since = *self.waits.entry(message.call_id.to_owned()).or_insert(at);

@@ -68,7 +68,7 @@ impl Invariant for MuteMinority {
         // If all nodes run and are connected, none is cut off, whichever are voters.
         let is_everybody = self.voters.len() == view.up.len()
             && self.voters.values().flatten().all(|it| view.up.contains(it));
-        if view.at > CALM && self.since.is_empty() && is_everybody {
+        if view.at > CALM && self.since.is_empty() && is_everybody && !view.up.is_empty() {
             return None;
         }
         // A change of members counts from when it is in a log, and need move no copy.

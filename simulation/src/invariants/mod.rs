@@ -9,6 +9,7 @@ mod bindings;
 mod cdrs;
 mod claimants;
 mod credentials;
+mod dead_links;
 mod deaf;
 mod decks;
 mod digests;
@@ -37,6 +38,7 @@ mod lost;
 mod minority;
 mod mute;
 mod offers;
+mod outages;
 mod paid;
 mod promises;
 mod queues;
@@ -435,6 +437,12 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     );
     all.extend(elected::LeaderIsElected::new(plan).map(|it| Box::new(it) as Box<dyn Invariant>));
     all.extend(kept::checks(plan, world));
+    if let Some(check) = dead_links::LeavesDeadLink::new(plan, world.wire.clone()) {
+        all.push(Box::new(check));
+    }
+    if let Some(check) = outages::OutageCounts::new(plan) {
+        all.push(Box::new(check));
+    }
     if plan.variety.decks {
         all.push(Box::new(decks::DeckIsWhole));
     }

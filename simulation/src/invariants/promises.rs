@@ -66,7 +66,7 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
     if let (false, Some(peer)) = (changed, effects.any_shut()) {
         oracle.found(at, HEARD, format!("the connection of {peer} is closed for what came on it"));
     }
-    let harmless = effects.counts().keys().all(|kind| *kind >= Kind::Isolation);
+    let harmless = effects.counts().keys().all(|kind| *kind >= Kind::Isolation && *kind != Kind::DeadLink);
     // The INVITE of a lost home may be cancelled before it was sent.
     if let (true, Some(stray)) = (harmless && !effects.any_adopted(), stories.strays.first()) {
         oracle.found(at, STRAY, stray.clone());
@@ -244,6 +244,10 @@ fn exception_for_violation(
         }
         Violation::UnexpectedResponse { status: 481, method: "INVITE" } => {
             is_after_the_other(end, at, story, judged).then_some(Exception::RequestAfterEnd)
+        }
+        // The early dialog has ended with its address (RFC 3261 §12.2.2).
+        Violation::UnexpectedResponse { status: 481, method: "UPDATE" } if judged.rang_at_lost_home() => {
+            Some(Exception::FixedHomeLost)
         }
         Violation::ForkLeft | Violation::Missing { header: "ACK of a second answer" }
             if judged.effects.was_fork_in_transit(judged.number, at - CROSSES, at) =>

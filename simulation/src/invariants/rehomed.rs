@@ -13,7 +13,7 @@ use node::NodeHandle;
 
 use super::{Invariant, Sent, View, number_of};
 use crate::fault::{Adoption, Effects};
-use crate::plan::{CALM, Plan, is_callee, is_caller, node_at};
+use crate::plan::{Plan, is_callee, is_caller, node_at};
 use crate::sip_text::Start;
 use crate::variety::Homes;
 
@@ -22,6 +22,8 @@ use crate::variety::Homes;
 pub struct Rehomed {
     effects: Arc<Effects>,
     nodes: u64,
+    /// When the last fault ends.
+    calm: Instant,
     /// The index of the newest copy that was looked at.
     newest: u64,
     /// Whether callers, and callees, forbid re-INVITEs.
@@ -58,6 +60,7 @@ impl Rehomed {
             back,
             effects,
             nodes,
+            calm: plan.calm,
             newest: 0,
             forbid,
             watches,
@@ -102,7 +105,7 @@ impl Rehomed {
     }
 
     fn untold(&self, at: Instant, state: &State) -> Option<String> {
-        if at.since(CALM) < SETTLES {
+        if at.since(self.calm) < SETTLES {
             return None;
         }
         state.calls().find_map(|record| {

@@ -82,7 +82,7 @@ fn a_node_with_a_wrong_clock_dates_calls_by_the_majority() {
     assert_eq!(started[..16], WallTime(ladder.seconds() * 1_000).to_rfc3339()[..16]);
     let problems = ladder.at(ladder.idle_node(), node::NodeHandle::problems);
     let [problem] = &problems[&call::NodeId(ladder.holder())][..] else { panic!("{problems:?}") };
-    assert_eq!((problem.aspect, problem.stops_calls), (node::Aspect::Clock, false));
+    assert_eq!((problem.aspect, problem.stops_calls()), (node::Aspect::Clock, false));
     assert!(problem.message.contains("31536000 s ahead"), "{problem:?}");
 }
 
@@ -98,19 +98,53 @@ fn calendar_time_follows_a_majority_of_the_clocks() {
     assert!([1, 2, 3].map(ahead_s).iter().all(|ahead| (599..=600).contains(ahead)));
 }
 
-#[test]
-fn a_call_is_billed_for_a_short_outage_of_all_nodes() {
-    let ladder = cluster(1);
-    let [pbx, carrier] = peers(&ladder);
+/// Cuts the power for 12 s during a call, with the clocks set by so much meanwhile. Returns how long the call has lasted.
+fn call_through_outage(ladder: &Ladder, shifts_ms: [i64; 3]) -> Duration {
+    let [pbx, carrier] = peers(ladder);
     let caller = pbx.calls(NUMBER);
     let callee = carrier.answers(caller);
     let answered = ladder.elapsed();
     ladder.wait(seconds(3));
+    for (node, shift_ms) in (1..=3).zip(shifts_ms) {
+        ladder.shift_clock(node, shift_ms);
+    }
     ladder.cut_power(seconds(12), 0);
-    ladder.take_over();
     let lasted = ladder.elapsed() - answered;
     caller.hangs_up_on(callee);
-    assert_duration(&ladder, lasted);
+    lasted
+}
+
+#[test]
+fn a_call_is_billed_for_a_short_outage_of_all_nodes() {
+    for shifts_ms in [[0; 3], [300_000, 0, 0], [0, 300_000, 0], [0, 0, 300_000]] {
+        let ladder = cluster(1);
+        let lasted = call_through_outage(&ladder, shifts_ms);
+        assert_duration(&ladder, lasted);
+    }
+}
+
+#[test]
+fn an_outage_is_not_billed_by_clocks_that_disagree() {
+    let ladder = cluster(1);
+    let lasted = call_through_outage(&ladder, [0, 300_000, 600_000]);
+    let recorded = Duration::from_millis(ladder.record()["duration_ms"].as_u64().unwrap());
+    assert!((seconds(3)..lasted - seconds(11)).contains(&recorded), "{recorded:?} of {lasted:?}");
+}
+
+#[test]
+fn an_outage_counts_once_the_clocks_that_started_with_an_old_date_are_corrected() {
+    let ladder = cluster(1);
+    ladder.set("trunk pbx", "limits.per_hour = 1");
+    let [pbx, carrier] = peers(&ladder);
+    let caller = pbx.calls(NUMBER);
+    caller.hangs_up_on(carrier.answers(caller));
+    ladder.cut_power(seconds(1), -YEAR_MS);
+    pbx.calls(NUMBER).receives(403);
+    for node in 1..=3 {
+        ladder.shift_clock(node, YEAR_MS + 2 * 3_600_000);
+    }
+    ladder.wait(seconds(5));
+    carrier.answers(pbx.calls(NUMBER));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use node::{Aspect, NodeHandle};
-use tests::ladder::Ladder;
+use tests::ladder::{Ladder, node_sip};
 
 use super::{NUMBER, cluster, peers};
 
@@ -14,7 +14,7 @@ fn ready(ladder: &Ladder) -> Vec<u64> {
 /// The aspect of each problem of a node, and whether it stops calls, as node 1 knows them.
 fn problems(ladder: &Ladder, node: u64) -> Vec<(Aspect, bool)> {
     let all = ladder.at(1, NodeHandle::problems);
-    all[&call::NodeId(node)].iter().map(|problem| (problem.aspect, problem.stops_calls)).collect()
+    all[&call::NodeId(node)].iter().map(|problem| (problem.aspect, problem.stops_calls())).collect()
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn a_home_leaves_a_link_that_passes_nothing() {
 #[test]
 fn a_node_whose_link_is_back_takes_a_home_only_if_no_other_can() {
     let ladder = cluster(1);
-    let is_passed_over = |node| {
+    let is_held_down = |node| {
         ladder.at(1, |at| at.cluster().read(|state| state.node(call::NodeId(node)).unwrap().exhausted))
     };
     let first = ladder.holder();
@@ -57,11 +57,11 @@ fn a_node_whose_link_is_back_takes_a_home_only_if_no_other_can() {
     let second = ladder.holder();
     fail_and_recover(second);
     let third = ladder.holder();
-    assert!(third != first && third != second && is_passed_over(first) && is_passed_over(second));
+    assert!(third != first && third != second && is_held_down(first) && is_held_down(second));
     fail_and_recover(third);
     assert_ne!(ladder.holder(), third);
     ladder.wait(Duration::from_secs(30));
-    assert!(!(1..=3).any(is_passed_over));
+    assert!(!(1..=3).any(is_held_down));
 }
 
 #[test]
@@ -89,4 +89,54 @@ fn the_death_of_other_nodes_is_no_failure_of_a_link() {
         ladder.wait(Duration::from_millis(100));
         assert_eq!(problems(&ladder, 1), []);
     }
+}
+
+#[test]
+fn a_call_at_a_nodes_own_address_leaves_its_dead_link() {
+    let ladder = cluster(1);
+    let node = ladder.idle_node();
+    let [pbx, carrier] = peers(&ladder);
+    let pbx = pbx.to((node_sip(node), 5060));
+    let caller = pbx.calls(NUMBER);
+    let callee = carrier.answers(caller);
+    ladder.set_service_link(node, false);
+    ladder.wait(Duration::from_secs(3));
+    for leg in [caller, callee] {
+        leg.receives("INVITE").responds(200).receives("ACK");
+    }
+    assert_ne!(caller.media().ip(), node_sip(node));
+    caller.talks_with(callee);
+
+    ladder.set_service_link(node, true);
+    ladder.wait(Duration::from_secs(2));
+    carrier.answers(pbx.calls(NUMBER));
+}
+
+#[test]
+fn a_node_that_starts_with_a_dead_link_reports_it_and_is_given_no_home() {
+    let ladder = cluster(1);
+    let node = (2..=3).find(|node| *node != ladder.holder()).unwrap();
+    ladder.set_service_link(node, false);
+    ladder.kill(node);
+    ladder.restart(node);
+    ladder.wait(Duration::from_secs(8));
+    assert_eq!(problems(&ladder, node), [(Aspect::Reachability, false)]);
+    ladder.drain(ladder.holder());
+    ladder.wait(Duration::from_secs(2));
+    assert_ne!(ladder.holder(), node);
+}
+
+#[test]
+fn a_hold_down_does_not_block_a_drain() {
+    let ladder = cluster(1);
+    let holder = ladder.holder();
+    for node in (1..=3).filter(|node| *node != holder) {
+        ladder.set_service_link(node, false);
+        ladder.wait(Duration::from_secs(5));
+        ladder.set_service_link(node, true);
+        ladder.wait(Duration::from_secs(2));
+    }
+    ladder.drain(holder);
+    ladder.wait(Duration::from_secs(2));
+    assert_ne!(ladder.holder(), holder);
 }

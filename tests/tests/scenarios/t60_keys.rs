@@ -1,7 +1,8 @@
 //! The life cycle of certificates and secrets, as docs/operate/keys.md describes it.
 
 use std::fs;
-use std::net::UdpSocket;
+use std::io::{Read, Write};
+use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 
 use peer::load::LoadArgs;
@@ -164,7 +165,7 @@ fn t60_an_expiring_certificate_is_reported_by_every_node_and_fails_no_readiness(
         file + &format!("\n[sip.tls]\ncertificate = {expired:?}\nkey = {expired:?}\n")
     };
     let trio = Trio::start_with(&Setup::default(), alter, |_| String::new());
-    let (cluster, sip) = ("cluster.certificate expires on", "sip.tls.certificate has expired on");
+    let (cluster, sip) = ("cluster.certificate expires on", "sip.tls.certificate expired on");
     for node in trio.running() {
         wait::until("both alerts are raised", || alerts(node, "certificate").len() == 2);
         assert_eq!(alerts(node, cluster)[0]["level"], "note");
@@ -172,8 +173,8 @@ fn t60_an_expiring_certificate_is_reported_by_every_node_and_fails_no_readiness(
         assert!(node.ready());
     }
     let status = trio.ordered(1, &["status"]);
-    assert!(status.contains(&format!("warning: node 2: {cluster}")), "{status}");
-    assert!(status.contains(&format!("warning: node 3: {sip}")), "{status}");
+    assert!(status.contains(&format!("node 2: {cluster}")), "{status}");
+    assert!(status.contains(&format!("node 3: {sip}")), "{status}");
     let node = trio.node(2);
     assert_eq!(node.log().matches(cluster).count(), 1, "{}", node.log());
     assert!(String::from_utf8_lossy(&node.banyan(["check", "node.toml"]).stdout).contains(cluster));
@@ -285,4 +286,38 @@ fn get(node: &Node, path: &str) -> Value {
 fn alerts(node: &Node, text: &str) -> Vec<Value> {
     let all = get(node, "/v1/overview")["alerts"].as_array().cloned().expect("a list");
     all.into_iter().filter(|alert| alert["what"].as_str().is_some_and(|what| what.contains(text))).collect()
+}
+
+#[test]
+fn t60_the_certificates_of_a_sink_and_of_stir_warn_before_they_expire() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let authority = Authority::new(dir.path());
+    let file = authority.issue_expiring("client.pem", "banyan", -1);
+    let trio = Trio::start_with(&Setup::default(), |_, file| file, |_| String::new());
+    let server = TcpListener::bind(trio.peer(31)).expect("a free address");
+    let pem = fs::read_to_string(&file).expect("it was written");
+    let resources = format!(
+        "[[sink]]\nname = \"billing\"\nhttp = \"https://{}/\"\ncertificate = {file:?}\n\n\
+         [stir]\nkey = {file:?}\ncertificate_url = \"http://{}/sti.pem\"\n",
+        trio.peer(30),
+        trio.peer(31)
+    );
+    std::thread::spawn(move || {
+        for mut stream in server.incoming().flatten() {
+            let _ = stream.read(&mut [0; 4_096]);
+            let _ = write!(
+                stream,
+                "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{pem}",
+                pem.len()
+            );
+        }
+    });
+    trio.node(1).apply(&resources);
+    for setting in ["sink.billing.certificate", "stir.certificate_url"] {
+        let expired = format!("{setting} expired on");
+        wait::until("each node reports it", || alerts(trio.node(1), &expired).len() == 3);
+    }
+    let metrics = http::get(trio.node(2).http(), "/metrics").expect("the node runs").body;
+    assert!(metrics.contains("banyan_health{of=\"keys\"} 1\n"), "{metrics}");
+    assert!(trio.node(2).ready());
 }

@@ -24,13 +24,23 @@ pub(super) fn tell(life: &Life) {
     let told = life.peers.iter().map(|peer| {
         let (peer, notices) = (*peer, life.notices.clone());
         thread::spawn(move || {
-            while !notices.iter().any(|notice| tell_one(peer, notice).is_ok()) && Instant::now() < deadline {
+            while !try_forms(peer, &notices) && Instant::now() < deadline {
                 thread::sleep(TELL_AGAIN);
             }
         })
     });
     // Peers that were not reached detect the failure by timeout.
     told.collect::<Vec<_>>().into_iter().for_each(|thread| drop(thread.join()));
+}
+
+/// Sends each form of the notice until the peer acknowledges one. Returns whether it has.
+fn try_forms(peer: SocketAddr, notices: &[Vec<u8>]) -> bool {
+    for notice in notices {
+        if tell_one(peer, notice).is_ok() {
+            return true;
+        }
+    }
+    false
 }
 
 fn tell_one(peer: SocketAddr, notice: &[u8]) -> io::Result<()> {
@@ -69,7 +79,7 @@ pub(crate) async fn hear(listener: TcpListener, keys: Arc<[[u8; 32]]>, node: Nod
                 return;
             }
             let Some(notice) = keys.iter().find_map(|key| DeathNotice::open(key, &sealed)) else {
-                tracing::warn!("somebody without the cluster's key says that a process has ended");
+                tracing::warn!("a death notice failed authentication");
                 return;
             };
             if receive(&node, notice) != NoticeSubject::Unknown {

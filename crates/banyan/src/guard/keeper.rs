@@ -32,6 +32,8 @@ pub(crate) enum Place {
 pub(crate) struct Keeper {
     places: BTreeMap<IpAddr, Place>,
     runners: BTreeMap<IpAddr, Arc<Runner>>,
+    /// Whether a guard tells the other nodes of this process's end, even if it has no address to keep.
+    sends_notices: bool,
     clock: Arc<SystemClock>,
     state: Arc<Mutex<State>>,
 }
@@ -62,6 +64,7 @@ impl Keeper {
     /// There is no such interface, the privilege (CAP_NET_ADMIN) is missing, or no process can be started.
     pub(crate) async fn start(
         places: BTreeMap<IpAddr, Place>,
+        sends_notices: bool,
         clock: Arc<SystemClock>,
     ) -> io::Result<Arc<Keeper>> {
         let runner = |(address, place): (&IpAddr, &Place)| match place {
@@ -69,8 +72,8 @@ impl Keeper {
             Place::Hook(program) => Some((*address, Runner::new(*address, program.clone(), clock.clone()))),
         };
         let runners = places.iter().filter_map(runner).collect();
-        let keeper = Arc::new(Keeper { places, runners, clock, state: Arc::default() });
-        if !keeper.has_guard() {
+        let keeper = Arc::new(Keeper { places, runners, sends_notices, clock, state: Arc::default() });
+        if !keeper.has_interfaces() {
             return Ok(keeper);
         }
         let (tell, told) = oneshot::channel();
@@ -88,14 +91,35 @@ impl Keeper {
     }
 
     /// Whether any address belongs onto an interface.
-    pub(crate) fn has_guard(&self) -> bool {
+    pub(crate) fn has_interfaces(&self) -> bool {
         self.places.values().any(|place| matches!(place, Place::Interface(_)))
+    }
+
+    /// Whether any address needs an interface or a hook.
+    pub(crate) fn has_addresses(&self) -> bool {
+        !self.places.is_empty()
+    }
+
+    /// Starts a guard if there is none and the last start was not just now. Returns whether it tried.
+    fn respawn(&self) -> bool {
+        let now = self.clock.now();
+        let mut state = self.lock();
+        if state.pipe.is_some() || state.guard > 0 && now.since(state.began) < SPAWN_AGAIN {
+            return false;
+        }
+        state.began = now;
+        drop(state);
+        if let Err(error) = self.spawn() {
+            tracing::error!(%error, "no guard can be started");
+        }
+        true
     }
 
     /// Sends the guard the node's incarnation, and the peers to notify when it ends.
     fn live(&self, life: Life) {
-        if !self.has_guard() {
-            return;
+        // A guard that keeps addresses is started again with their next renewal.
+        if self.sends_notices && !self.has_interfaces() && self.lock().guard < STARTS_MAX {
+            self.respawn();
         }
         let mut state = self.lock();
         if state.life.as_ref() != Some(&life) {
@@ -146,6 +170,7 @@ impl Keeper {
 
     /// Starts a guard and sends it the current state.
     fn spawn(&self) -> io::Result<()> {
+        self.lock().guard += 1;
         // This very program, even if its file was replaced meanwhile.
         let mut child = Command::new("/proc/self/exe")
             .arg0("banyan")
@@ -158,14 +183,18 @@ impl Keeper {
         // A guard that stands still must not stop its server.
         rustix::io::ioctl_fionbio(&pipe, true)?;
         let interfaces = self.places.keys().filter_map(|it| Some((*it, self.interface(*it)?.to_owned())));
-        let holder = super::sockets::hold(&pipe, child.stdout.as_ref().ok_or(io::ErrorKind::BrokenPipe)?);
-        if let Err(error) = &holder {
-            tracing::warn!(%error, "if this server is killed, its TCP peers may reconnect before its address has moved");
+        let mut holder = None;
+        if self.has_interfaces() {
+            match super::sockets::hold(&pipe, child.stdout.as_ref().ok_or(io::ErrorKind::BrokenPipe)?) {
+                Ok(started) => holder = Some(started),
+                Err(error) => {
+                    tracing::warn!(%error, "if this server is killed, its TCP peers may reconnect before its address has moved");
+                }
+            }
         }
         let mut state = self.lock();
-        state.socket_holder = holder.ok();
+        state.socket_holder = holder;
         state.pipe = Some(pipe);
-        state.guard += 1;
         state.began = self.clock.now();
         state.tell(&Order::Interfaces(interfaces.collect()));
         if let Some(life) = state.life.clone() {
@@ -258,19 +287,12 @@ impl Addresses for Keeper {
         let mut state = self.lock();
         let changed = state.until != until;
         state.until = until;
-        if state.wanted.is_empty() || !self.has_guard() {
+        if state.wanted.is_empty() {
             return;
         }
-        let now = self.clock.now();
-        if state.pipe.is_none() && now.since(state.began) >= SPAWN_AGAIN {
-            state.began = now;
-            drop(state);
-            if let Err(error) = self.spawn() {
-                tracing::error!(%error, "no guard can be started");
-            }
+        drop(state);
+        if self.respawn() || changed {
             self.hold(&mut self.lock());
-        } else if changed {
-            self.hold(&mut state);
         }
     }
 
@@ -327,6 +349,8 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// A guard that only sends notices is given up after this many starts.
+const STARTS_MAX: u64 = 10;
 /// The timeout for a guard's report.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The time for which a server that stops waits for its hooks.

@@ -1,16 +1,17 @@
-//! The periodic check of a node's keys. Its warnings go to the log, and in a report to all nodes.
+//! The periodic check of a node's keys. Its warnings go to the log and to the node's list of problems.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use call::NodeId;
 use cluster::link::ClusterKeys;
 use config::NodeFile;
 use machine::WallTime;
-use node::{KeyReport, KeyWarning, NodeHandle};
+use node::{Documents, KeyReport, NodeHandle, Problem};
 
 use super::passwords::Passwords;
-use super::{CertificateFile, secret};
+use super::{CertificateFile, referenced, secret};
 use crate::tls::Certificates;
 
 /// Checks the keys of one node.
@@ -18,6 +19,7 @@ pub struct Monitor {
     /// The files that are read only at the start.
     files: Vec<CertificateFile>,
     sip: Option<Certificates>,
+    referenced: Vec<referenced::Latest>,
     keys: Option<ClusterKeys>,
     passwords: Passwords,
     /// The current warnings, and when each was last logged.
@@ -36,15 +38,18 @@ impl Monitor {
             files: CertificateFile::read_at_start(file),
             sip,
             keys,
+            referenced: Vec::new(),
             passwords: Passwords::new(file),
             logged: BTreeMap::new(),
         };
-        monitor.log(&monitor.certificate_report(now).warnings, now);
+        monitor.log(&monitor.check_certificates(now).1, now);
         monitor
     }
 
     /// Checks once, and then periodically in a task.
-    pub async fn start(mut self, node: NodeHandle) {
+    pub async fn start(mut self, node: NodeHandle, web: Option<Arc<dyn Documents>>) {
+        self.referenced.push(referenced::watch_sinks(node.clone()));
+        self.referenced.extend(web.map(|web| referenced::watch_stir(node.clone(), web)));
         self.check(&node).await;
         tokio::spawn(async move {
             loop {
@@ -60,14 +65,14 @@ impl Monitor {
     /// Publishes a new report. Returns whether it is time to encrypt passwords again.
     async fn check(&mut self, node: &NodeHandle) -> bool {
         let now = node.wall();
-        let mut report = self.certificate_report(now);
-        self.passwords.report(node, &mut report).await;
+        let (mut report, mut warnings) = self.check_certificates(now);
+        warnings.extend(self.passwords.report(node, &mut report).await);
         let mut is_due = false;
         if let Some(keys) = &self.keys {
             let (own, reports) = (secret::fingerprints(keys), node.key_reports());
             let mismatches = secret::mismatches(&own, &reports);
             report.mismatches = mismatches.len();
-            report.warnings.extend(mismatches.into_iter().chain(secret::secondary_warning(keys)));
+            warnings.extend(mismatches.into_iter().chain(secret::secondary_warning(keys)));
             // While nodes differ, each would undo the work of another.
             let has_our_secret = |id: NodeId| {
                 let secret = reports.get(&id).and_then(|report| report.secret.as_ref());
@@ -77,30 +82,32 @@ impl Monitor {
                 && node.cluster().read(|state| state.nodes().all(|(id, _)| has_our_secret(id)));
             report.secret = Some(own);
         }
-        self.log(&report.warnings, now);
-        node.set_key_report(report);
+        self.log(&warnings, now);
+        node.set_key_report(report, warnings);
         is_due
     }
 
-    fn certificate_report(&self, now: WallTime) -> KeyReport {
-        let sip = self.sip.as_ref().map(Certificates::in_use).unwrap_or_default();
+    fn check_certificates(&self, now: WallTime) -> (KeyReport, Vec<Problem>) {
+        let mut others = self.sip.as_ref().map(Certificates::in_use).unwrap_or_default();
+        others.extend(self.referenced.iter().flat_map(|latest| latest.borrow().clone()));
         let mut report = KeyReport::default();
-        for file in self.files.iter().chain(&sip) {
+        let mut warnings = Vec::new();
+        for file in self.files.iter().chain(&others) {
             report.certificates.extend(file.expiry(now));
-            report.warnings.extend(file.warning(now));
+            warnings.extend(file.warning(now));
         }
-        report
+        (report, warnings)
     }
 
     /// Logs each warning when it is new, and then daily.
-    fn log(&mut self, warnings: &[KeyWarning], now: WallTime) {
+    fn log(&mut self, warnings: &[Problem], now: WallTime) {
         self.logged.retain(|text, at| {
-            now.0.abs_diff(at.0) < REPEAT_MS && warnings.iter().any(|warning| warning.text == *text)
+            now.0.abs_diff(at.0) < REPEAT_MS && warnings.iter().any(|warning| warning.message == *text)
         });
         for warning in warnings {
-            if !self.logged.contains_key(&warning.text) {
-                tracing::warn!("{}", warning.text);
-                self.logged.insert(warning.text.clone(), now);
+            if !self.logged.contains_key(&warning.message) {
+                tracing::warn!("{}", warning.message);
+                self.logged.insert(warning.message.clone(), now);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! What the replicated state holds encrypted: the passwords of gateways and sinks, and the keys of ACME.
 
 use config::NodeFile;
-use node::{KeyReport, KeyWarning, NodeHandle, PasswordCheck};
+use node::{KeyReport, NodeHandle, PasswordCheck, Problem};
 
 /// Checks that this node can decrypt the stored secrets, and moves them from its secondary secret to its primary one.
 pub(super) struct Passwords {
@@ -22,8 +22,8 @@ impl Passwords {
         }
     }
 
-    /// Adds the present state to a report.
-    pub(super) async fn report(&mut self, node: &NodeHandle, report: &mut KeyReport) {
+    /// Adds the present state to a report. Returns a problem if a secret can't be decrypted.
+    pub(super) async fn report(&mut self, node: &NodeHandle, report: &mut KeyReport) -> Option<Problem> {
         self.check_resources(node).await;
         let (_, shared) = node.cluster().read(cluster::State::certificate);
         let mut unreadable = self.check.unreadable.clone();
@@ -33,7 +33,7 @@ impl Passwords {
         let acme = acme::reencrypted(node, &shared);
         report.under_secondary = self.check.reencrypted.len() + usize::from(acme.is_some());
         report.unreadable = unreadable.len();
-        report.warnings.extend(warning(&unreadable, self.has_cluster));
+        warning(&unreadable, self.has_cluster)
     }
 
     /// Stores some of what the last report counted under the primary secret. If another change comes first, the next
@@ -78,7 +78,7 @@ impl Passwords {
     }
 }
 
-fn warning(unreadable: &[String], has_cluster: bool) -> Option<KeyWarning> {
+fn warning(unreadable: &[String], has_cluster: bool) -> Option<Problem> {
     let mut names = unreadable.chunks(NAMES_MAX).next()?.join(", ");
     if unreadable.len() > NAMES_MAX {
         names += &format!(" and {} more (see the log)", unreadable.len() - NAMES_MAX);
@@ -88,7 +88,7 @@ fn warning(unreadable: &[String], has_cluster: bool) -> Option<KeyWarning> {
         "the secrets of {names} can't be decrypted; restore the earlier secret as {remedy}, or apply each gateway and \
          sink again with its password"
     );
-    Some(KeyWarning { is_urgent: true, text })
+    Some(super::problem(true, text))
 }
 
 /// The most resources that one commit encrypts again.
@@ -104,7 +104,7 @@ mod tests {
     fn a_warning_names_ten_resources_and_counts_the_rest() {
         let text = |count| {
             let names: Vec<String> = (1..=count).map(|number| format!("gateway g{number}")).collect();
-            warning(&names, true).map(|warning| warning.text)
+            warning(&names, true).map(|warning| warning.message)
         };
         assert_eq!(text(0), None);
         assert!(text(10).unwrap().contains("gateway g9, gateway g10 can't be decrypted"));

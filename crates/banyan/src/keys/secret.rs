@@ -11,7 +11,7 @@ use call::NodeId;
 use cluster::link::{ClusterKey, ClusterKeys};
 use config::NodeFile;
 use node::world::SystemEntropy;
-use node::{KeyReport, KeyWarning, SecretReport};
+use node::{KeyReport, Problem, SecretReport};
 use serde_json::json;
 
 use crate::failure::{Failure, Result};
@@ -53,17 +53,17 @@ pub(super) fn fingerprints(keys: &ClusterKeys) -> SecretReport {
 }
 
 /// A warning if calls would not survive an exchange of the two secrets.
-pub(super) fn secondary_warning(keys: &ClusterKeys) -> Option<KeyWarning> {
+pub(super) fn secondary_warning(keys: &ClusterKeys) -> Option<Problem> {
     if keys.secondary.as_ref()?.call_key() == keys.primary.call_key() {
         return None;
     }
     let text = "cluster.secondary_secret_file has another call key than secret_file, so live calls and look-up keys \
         don't survive their exchange; to keep them, make the new secret with `banyan node new-secret`";
-    Some(KeyWarning { is_urgent: false, text: text.to_owned() })
+    Some(super::problem(false, text.to_owned()))
 }
 
 /// A warning for each node whose secret does not fit ours. With certificates of their own, such nodes still link.
-pub(super) fn mismatches(own: &SecretReport, reports: &BTreeMap<NodeId, KeyReport>) -> Vec<KeyWarning> {
+pub(super) fn mismatches(own: &SecretReport, reports: &BTreeMap<NodeId, KeyReport>) -> Vec<Problem> {
     let mut warnings = Vec::new();
     for (node, report) in reports {
         let Some(other) = &report.secret else { continue };
@@ -79,7 +79,7 @@ pub(super) fn mismatches(own: &SecretReport, reports: &BTreeMap<NodeId, KeyRepor
         } else {
             continue;
         };
-        warnings.push(KeyWarning { is_urgent: true, text });
+        warnings.push(super::problem(true, text));
     }
     warnings
 }
@@ -121,7 +121,7 @@ mod tests {
     fn mismatch(own: &ClusterKeys, other: &ClusterKeys) -> String {
         let report = KeyReport { secret: Some(fingerprints(other)), ..KeyReport::default() };
         let warnings = mismatches(&fingerprints(own), &[(NodeId(2), report)].into());
-        warnings.into_iter().map(|warning| warning.text).collect()
+        warnings.into_iter().map(|warning| warning.message).collect()
     }
 
     #[test]

@@ -59,9 +59,10 @@ impl Call {
         }
     }
 
-    /// Two calls that an attended transfer joins are paused if either is.
+    /// Two calls that an attended transfer joins are paused if either is. The call to the target of another transfer has its
+    /// pause from this one, and would undo a resume that is on its way.
     pub(super) fn inherit_pause_of_new_leg(&mut self) {
-        if let Some(side) = self.transfers.as_ref().and_then(|it| it.swapped())
+        if let Some(side) = self.transfers.as_ref().and_then(|transfers| transfers.joined())
             && self.follows_pause(side)
         {
             self.begin_services().set_paused(true);

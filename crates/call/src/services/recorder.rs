@@ -34,6 +34,8 @@ pub(super) struct Recorder {
     failure: Option<&'static str>,
     /// Whether the recorder may have answered a predecessor's INVITE, with another body than ours.
     is_repeated: bool,
+    /// Whether a predecessor may have used the next CSeq for a BYE, which waits for no commit.
+    is_inherited: bool,
     /// Whether the current host has sent a provisional response.
     is_proceeding: bool,
     /// The CSeq of its last request that raised our SDP's version.
@@ -80,6 +82,7 @@ impl Recorder {
             attached: None,
             failure: None,
             is_repeated: false,
+            is_inherited: false,
             is_proceeding: false,
             renewed_for: None,
             response: None,
@@ -97,7 +100,7 @@ impl Recorder {
         let is_unanswered = leg.session.is_none();
         // The first INVITE is sent again, perhaps from another address or after a pause (RFC 3264 §8).
         leg.version += u32::from(is_unanswered);
-        Recorder { is_repeated: is_unanswered, ..Recorder::new(cx, leg) }
+        Recorder { is_repeated: is_unanswered, is_inherited: !is_unanswered, ..Recorder::new(cx, leg) }
     }
 
     /// What the record has of it; `None` once it is closing.
@@ -216,8 +219,8 @@ impl Recorder {
                     .is_none_or(|it| it.told == offer.digest(cx, &self.leg, it.flow));
                 let changes = !is_told && calm_at.is_none();
                 if changes || now >= *probe_at {
-                    (self.leg.cseq, self.leg.version) =
-                        (self.leg.cseq + 1, self.leg.version + u32::from(changes));
+                    self.leg.cseq += 1 + u32::from(std::mem::take(&mut self.is_inherited));
+                    self.leg.version += u32::from(changes);
                     // Until the response, a successor can't know what the recorder has been told.
                     self.leg.session.iter_mut().filter(|_| changes).for_each(|it| it.told = 0);
                     self.state = State::Due(if changes { Method::Invite } else { Method::Options });

@@ -438,7 +438,9 @@ fn free_transferor(plan: &mut Plan, transferor: &Party, resources: &Resources) {
             .is_some_and(|flow| trunk::Step::has_queue(&flow.steps))
     };
     let is_own = |target: &trunk::Target| target.party.name() == transferor.name() && target.slots.is_empty();
-    for target in plan.targets.iter_mut().filter(|target| is_own(target) && !is_queue(target)) {
+    // Nor does a look-up: the targets that it names take their own.
+    let needs_channel = |target: &trunk::Target| !is_queue(target) && target.lookup().is_none();
+    for target in plan.targets.iter_mut().filter(|target| is_own(target) && needs_channel(target)) {
         target.slots =
             own.iter().map(|slot| trunk::Slot { side: trunk::Side::Egress, ..slot.clone() }).collect();
     }

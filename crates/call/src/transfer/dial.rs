@@ -205,7 +205,9 @@ impl Transferring<'_> {
         let leg = Leg::new(dialling.side, dialog, flow);
         self.report(200);
         let added = AddedLeg { number: dialling.number, party: None };
-        self.swap(dialling.side, added, (leg, Described::new(ours, theirs)), None)
+        self.swap(dialling.side, added, (leg, Described::new(ours, theirs)), None)?;
+        self.state.is_swapped_for_own = super::replaced_call(&invite.view()).is_none();
+        Some(())
     }
 
     /// Takes a response to an internal INVITE of this call.

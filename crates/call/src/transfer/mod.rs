@@ -63,6 +63,8 @@ pub(crate) struct Transfers {
     waiting_join: Option<WaitingJoin>,
     /// The side whose replacement is being committed.
     swapped: Option<Side>,
+    /// Whether that new leg leads to a call which this one has made for the transfer.
+    is_swapped_for_own: bool,
     /// Requests of replaced legs that wait for that commit.
     held: Vec<(OwnedMessage, Flow)>,
     stale: Stale,
@@ -81,9 +83,9 @@ impl Transfers {
         own.chain(reports).chain(former).min().filter(|_| !is_committing(cx))
     }
 
-    /// The side whose replacement is being committed.
-    pub const fn swapped(&self) -> Option<Side> {
-        self.swapped
+    /// The side whose replacement by the leg to another party's call is being committed.
+    pub const fn joined(&self) -> Option<Side> {
+        if self.is_swapped_for_own { None } else { self.swapped }
     }
 
     /// The in-dialog requests in progress, on present and former legs.

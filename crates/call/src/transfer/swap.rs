@@ -115,6 +115,7 @@ impl Transferring<'_> {
         self.media.replace(self.cx, (side, flow), described);
         self.cx.replace_leg(side, added);
 
+        self.state.is_swapped_for_own = false;
         self.state.last_refer.take_if(|(from, _)| *from == side);
         (self.state.swapped, self.state.stale) =
             (Some(side), Stale { sides: vec![side.other(), side], first: Step::Unchecked });

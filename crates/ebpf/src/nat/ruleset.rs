@@ -27,8 +27,17 @@ pub(crate) struct RulesetReader {
 
 impl RulesetReader {
     pub fn open() -> RulesetReader {
-        let netlink = Netlink::netfilter().ok();
-        let netlink = netlink.and_then(|mut netlink| generation(&mut netlink).is_ok().then_some(netlink));
+        let mut netlink = Netlink::netfilter().ok();
+        // A timeout does not show that the kernel lacks nftables. The first refresh asks again.
+        if let Some(Err(error)) = netlink.as_mut().map(generation)
+            && !matches!(
+                error.kind(),
+                io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut | io::ErrorKind::Interrupted
+            )
+        {
+            tracing::debug!(%error, "nftables can't be read, so only tracked NAT is seen");
+            netlink = None;
+        }
         RulesetReader { netlink, generation: None, ruleset: Ruleset::default() }
     }
 

@@ -500,10 +500,12 @@ pub static PLANTS: &[Plant] = &[
     ),
     plant("own-clock-dates", "a node dates calls by its own clock against the majority", "I-77")
         .by_test("a_node_with_a_wrong_clock_dates_calls_by_the_majority"),
-    plant("outage-not-counted", "the windows of limits stand still while all nodes are off", "I-78")
-        .by_test("the_windows_of_limits_count_an_outage"),
+    plant("outage-not-counted", "the windows of limits stand still while all nodes are off", "I-78"),
     plant("link-blamed-without-witness", "all nodes become unready when probes between them fail", "I-79")
         .by_test("a_home_stays_when_no_node_is_better_off"),
+    plant("dead-link-tolerated", "a home stays at a link that passes nothing", "I-79"),
+    plant("disputed-outage-billed", "an outage is billed by clocks that disagree", "I-77")
+        .by_test("an_outage_is_not_billed_by_clocks_that_disagree"),
     plant("call-leaks-memory", "each call leaks 2 KiB", "memory is bounded")
         .by_test("t60_after_a_long_load_everything_is_where_it_was"),
     // Mistakes of the simulation itself, which would show as false alarms.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use syscall::netlink::{DUMP, Netlink, attribute, attributes};
 
 use crate::NodeHandle;
-use crate::site::health::{Aspect, Problem};
+use crate::site::health::{Aspect, Health, Problem, Severity};
 
 /// Starts to watch the interfaces of the node's own addresses, and those named for its floating homes, for as long as the
 /// node exists.
@@ -37,11 +37,10 @@ pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
         for poll in (0..POLLS_PER_ADDRESS_CHECK).cycle() {
             let Some(health) = health.upgrade() else { return };
             // A request that fails says nothing about the interfaces.
-            if let Ok(faults) = watch.faults(poll == 0) {
-                failed_polls = if faults.is_empty() { 0 } else { failed_polls.saturating_add(1) };
-                if faults.is_empty() || failed_polls >= FAILED_POLLS_MIN {
-                    let problem = |message| Problem { aspect: Aspect::Interface, stops_calls: true, message };
-                    health.set(clock.now(), Aspect::Interface, faults.into_iter().map(problem).collect());
+            if let Ok(found) = watch.check(poll == 0) {
+                failed_polls = if found.faults.is_empty() { 0 } else { failed_polls.saturating_add(1) };
+                if found.faults.is_empty() || failed_polls >= FAILED_POLLS_MIN {
+                    health.set(clock.now(), Aspect::Interface, found.into_problems(&health));
                 }
             }
             thread::sleep(POLL_EVERY);
@@ -67,36 +66,63 @@ struct Link {
     has_carrier: bool,
 }
 
+/// The result of one poll.
+#[derive(Default)]
+struct Findings {
+    /// A message for each failed interface or missing address.
+    faults: BTreeSet<String>,
+    has_working_link: bool,
+}
+
+impl Findings {
+    fn add(&mut self, link: &Link) {
+        let fault = link.fault();
+        self.has_working_link |= fault.is_none();
+        self.faults.extend(fault);
+    }
+
+    /// A network that is dead at all nodes must not keep them from serving their other networks.
+    fn into_problems(self, health: &Health) -> Vec<Problem> {
+        let problem = |message: String| {
+            let is_tolerated = self.has_working_link && health.is_everywhere(&message);
+            let severity = if is_tolerated { Severity::Urgent } else { Severity::StopsCalls };
+            Problem { aspect: Aspect::Interface, severity, message }
+        };
+        self.faults.into_iter().map(problem).collect()
+    }
+}
+
 impl Watch {
-    /// What is wrong, in words.
-    fn faults(&mut self, checks_addresses: bool) -> io::Result<BTreeSet<String>> {
+    fn check(&mut self, checks_addresses: bool) -> io::Result<Findings> {
         // A list that the kernel changes while it is read may lack an address, so a loss is checked again at once.
         if checks_addresses || self.places.values().any(Option::is_none) {
             self.find_addresses()?;
         }
-        let mut faults = BTreeSet::new();
+        let mut found = Findings::default();
         for name in &self.of_homes {
-            match link(&mut self.netlink, 0, Some(name))? {
-                Some(link) => faults.extend(link.fault()),
-                None => _ = faults.insert(format!("the interface {name} does not exist")),
+            if let Some(link) = link(&mut self.netlink, 0, Some(name))? {
+                found.add(&link);
+            } else {
+                found.faults.insert(format!("the interface {name} does not exist"));
             }
         }
         for (address, index) in &self.places {
-            let found = match index {
-                Some(index) => link(&mut self.netlink, *index, None)?,
-                None => None,
-            };
-            match found {
-                Some(link) => faults.extend(link.fault()),
-                None => _ = faults.insert(format!("the address {address} is on no interface: add it again")),
+            if let Some(index) = index
+                && let Some(link) = link(&mut self.netlink, *index, None)?
+            {
+                found.add(&link);
+            } else {
+                found.faults.insert(format!("the address {address} is on no interface: add it again"));
             }
         }
-        Ok(faults)
+        Ok(found)
     }
 
     fn find_addresses(&mut self) -> io::Result<()> {
         let answers = self.netlink.ask(RTM_GETADDR, DUMP, &[0; ADDRESS_HEAD])?;
-        self.places.values_mut().for_each(|index| *index = None);
+        for index in self.places.values_mut() {
+            *index = None;
+        }
         for (address, index) in answers.iter().filter_map(|answer| read_address(answer)) {
             if self.addresses.contains(&address) {
                 self.places.insert(address, Some(index));
@@ -198,7 +224,22 @@ mod tests {
             "the address 192.0.2.78 is on no interface: add it again",
             "the interface no-such-one does not exist",
         ];
-        assert_eq!(Vec::from_iter(watch.faults(true).unwrap()), expected);
+        assert_eq!(Vec::from_iter(watch.check(true).unwrap().faults), expected);
         assert_eq!(watch.places, [(present, Some(1)), (lost, None)].into());
+    }
+
+    #[test]
+    fn a_fault_stops_calls_unless_all_nodes_have_it_and_another_link_works() {
+        let stops_calls = |has_working_link, elsewhere: &[&str]| {
+            let health = Health::default();
+            *crate::lock(&health.faults_elsewhere) =
+                elsewhere.iter().map(|fault| [fault.to_string()].into()).collect();
+            Findings { faults: ["eth2".to_owned()].into(), has_working_link }.into_problems(&health)[0]
+                .stops_calls()
+        };
+        assert!(!stops_calls(true, &["eth2", "eth2"]));
+        assert!(!stops_calls(true, &[]));
+        assert!(stops_calls(true, &["eth2", "eth3"]));
+        assert!(stops_calls(false, &["eth2", "eth2"]));
     }
 }

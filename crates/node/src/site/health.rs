@@ -1,6 +1,6 @@
 //! The health of a node. Placement, readiness, the status, metrics and alerts all read this one list of problems.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,10 +15,28 @@ use crate::lock;
 pub struct Problem {
     /// What it concerns.
     pub aspect: Aspect,
-    /// Whether the node can't carry calls. It is then not ready, and its floating homes move. Other problems only alert.
-    pub stops_calls: bool,
+    /// How serious it is.
+    pub severity: Severity,
     /// What is wrong, and what to do.
     pub message: String,
+}
+
+impl Problem {
+    /// Whether the node can't carry calls because of it.
+    pub fn stops_calls(&self) -> bool {
+        self.severity == Severity::StopsCalls
+    }
+}
+
+/// How serious a problem is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Severity {
+    /// It needs attention.
+    Note,
+    /// Something fails already, or will within a week. The node still carries calls.
+    Urgent,
+    /// The node can't carry calls. It is not ready, and its homes move.
+    StopsCalls,
 }
 
 /// What a problem concerns.
@@ -36,12 +54,21 @@ pub enum Aspect {
     Memory,
     /// The wall clock.
     Clock,
+    /// Certificates and secrets.
+    Keys,
 }
 
 impl Aspect {
     /// All of them.
-    pub const ALL: [Aspect; 6] =
-        [Aspect::Interface, Aspect::Reachability, Aspect::Disk, Aspect::Files, Aspect::Memory, Aspect::Clock];
+    pub const ALL: [Aspect; 7] = [
+        Aspect::Interface,
+        Aspect::Reachability,
+        Aspect::Disk,
+        Aspect::Files,
+        Aspect::Memory,
+        Aspect::Clock,
+        Aspect::Keys,
+    ];
 
     /// Its name in metrics and in the API.
     pub const fn name(self) -> &'static str {
@@ -52,6 +79,7 @@ impl Aspect {
             Aspect::Files => "files",
             Aspect::Memory => "memory",
             Aspect::Clock => "clock",
+            Aspect::Keys => "keys",
         }
     }
 }
@@ -65,21 +93,29 @@ pub(crate) struct Health {
     /// Notified when that becomes true.
     pub(crate) disconnected: Notify,
     hold_down: Mutex<HoldDown>,
+    /// Whether an address has not reached any node since the start, although the others reach each other.
+    pub(crate) is_unproven: AtomicBool,
+    /// The faults of interfaces of each other live node.
+    pub(crate) faults_elsewhere: Mutex<Vec<BTreeSet<String>>>,
 }
 
 impl Health {
     /// Replaces the problems of one aspect, and logs a change.
     pub(crate) fn set(&self, now: Instant, aspect: Aspect, problems: Vec<Problem>) {
-        let mut found = lock(&self.found);
-        let known = found.entry(aspect).or_default();
         // A message may have a number that changes all the time.
         let levels =
-            |problems: &[Problem]| problems.iter().map(|problem| problem.stops_calls).collect::<Vec<_>>();
-        if levels(known) != levels(&problems) {
+            |problems: &[Problem]| problems.iter().map(|problem| problem.severity).collect::<Vec<_>>();
+        if levels(lock(&self.found).entry(aspect).or_default()) != levels(&problems) {
             log(aspect, &problems);
         }
-        *known = problems;
-        let is_disconnected = found.values().flatten().any(|problem| problem.stops_calls);
+        self.replace(now, aspect, problems);
+    }
+
+    /// Replaces the problems of one aspect. The caller logs them.
+    pub(crate) fn replace(&self, now: Instant, aspect: Aspect, problems: Vec<Problem>) {
+        let mut found = lock(&self.found);
+        found.insert(aspect, problems);
+        let is_disconnected = found.values().flatten().any(Problem::stops_calls);
         lock(&self.hold_down).update(now, is_disconnected);
         if !self.is_disconnected.swap(is_disconnected, Ordering::Relaxed) && is_disconnected {
             self.disconnected.notify_one();
@@ -95,18 +131,23 @@ impl Health {
         self.is_disconnected.load(Ordering::Relaxed)
     }
 
-    /// Whether that was so too recently for homes to return.
+    /// Whether the hold-down after a network failure is still running, or a link has never worked.
     pub(crate) fn is_held_down(&self, now: Instant) -> bool {
-        now < lock(&self.hold_down).until
+        now < lock(&self.hold_down).until || self.is_unproven.load(Ordering::Relaxed)
+    }
+
+    /// Whether every other live node has this fault of an interface too.
+    pub(crate) fn is_everywhere(&self, fault: &str) -> bool {
+        lock(&self.faults_elsewhere).iter().all(|faults| faults.contains(fault))
     }
 }
 
 fn log(aspect: Aspect, problems: &[Problem]) {
     if problems.is_empty() {
-        tracing::info!(of = aspect.name(), "a problem of this node is over");
+        tracing::info!(of = aspect.name(), "health problem resolved");
     }
-    for Problem { stops_calls, message, .. } in problems {
-        if *stops_calls {
+    for Problem { severity, message, .. } in problems {
+        if *severity == Severity::StopsCalls {
             tracing::error!("this node can't carry calls: {message}");
         } else {
             tracing::warn!("{message}");

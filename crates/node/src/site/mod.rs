@@ -33,10 +33,10 @@ use crate::observe::refused_sources::RefusedSources;
 use crate::observe::supply::{Level, SystemResource};
 use crate::observe::trace_buffer::TraceBuffer;
 use crate::site::chance::Chance;
-use crate::site::health::{Aspect, Health, Problem};
+use crate::site::health::{Aspect, Health, Problem, Severity};
 use crate::site::readiness::Readiness;
 use crate::site::replica::Replica;
-use crate::site::time::{Majority, Readings, Timekeeper};
+use crate::site::time::{Readings, Survey, Timekeeper};
 use crate::{NodeConfig, World, lock};
 
 /// The foundation that all parts of a node share.
@@ -77,23 +77,34 @@ impl Site {
         self.with_time(|keeper, readings| keeper.time_of_call(readings, record))
     }
 
+    /// Whether that time still lacks an outage of all nodes.
+    pub(crate) fn awaits_outage(&self) -> bool {
+        self.with_time(|keeper, readings| keeper.awaits_outage(readings))
+    }
+
+    /// Elapsed time with outages, by this node's monotonic clock.
+    pub(crate) fn counted_time(&self) -> Option<machine::ClusterTime> {
+        lock(&self.time).counted(self.now())
+    }
+
     /// Follows the cluster's wall clocks. The leader also keeps the replicated calendar.
-    pub(crate) fn follow_clocks(&self, majority: Majority) {
+    pub(crate) fn follow_clocks(&self, survey: Survey) {
         let cluster = self.cluster.cluster();
         let leads = cluster.leads();
-        if let Some(report) = self.with_time(|keeper, readings| keeper.update(readings, majority, leads)) {
+        if let Some(report) = self.with_time(|keeper, readings| keeper.update(readings, survey, leads)) {
             cluster.report_calendar(report);
         }
         let offset_ms = self.clock_offset_ms();
-        let problem = (offset_ms.unsigned_abs() > time::AGREEMENT_MS).then(|| {
+        let mut problems = Vec::new();
+        if offset_ms.unsigned_abs() > time::AGREEMENT_MS {
             let seconds = (offset_ms.unsigned_abs() + 500) / 1_000;
             let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
             let message = format!(
                 "the clock is {seconds} s {direction} the majority of the nodes: check its time server"
             );
-            Problem { aspect: Aspect::Clock, stops_calls: false, message }
-        });
-        self.health.set(self.now(), Aspect::Clock, Vec::from_iter(problem));
+            problems.push(Problem { aspect: Aspect::Clock, severity: Severity::Note, message });
+        }
+        self.health.set(self.now(), Aspect::Clock, problems);
     }
 
     /// How far this node's wall clock is ahead of the majority.
@@ -122,11 +133,15 @@ impl Site {
             || !self.readiness.is_writable()
     }
 
-    /// All that is wrong with this node.
+    /// The node's current problems.
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let mut problems = self.health.problems();
         if let Some(fault) = self.cluster.log_fault() {
-            problems.push(Problem { aspect: Aspect::Disk, stops_calls: true, message: fault.to_owned() });
+            problems.push(Problem {
+                aspect: Aspect::Disk,
+                severity: Severity::StopsCalls,
+                message: fault.to_owned(),
+            });
         }
         for (resource, aspect, message) in [
             (
@@ -145,7 +160,7 @@ impl Site {
             if level != Level::Good {
                 problems.push(Problem {
                     aspect,
-                    stops_calls: level == Level::Out,
+                    severity: if level == Level::Out { Severity::StopsCalls } else { Severity::Note },
                     message: message.to_owned(),
                 });
             }
@@ -155,7 +170,8 @@ impl Site {
 
     /// Tells the cluster whether this node's floating homes should go to other nodes.
     pub(crate) fn report_impairment(&self) {
-        let is_held_down = self.health.is_held_down(self.now()) && !self.cluster.is_needed_for_homes();
+        let is_held_down = self.health.is_held_down(self.now())
+            && !self.cluster.read(|state| state.needs_for_homes(self.cluster.node()));
         self.cluster.cluster().set_exhausted(self.is_impaired() || is_held_down);
     }
 

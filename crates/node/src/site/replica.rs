@@ -225,6 +225,14 @@ impl Replica {
         })
     }
 
+    /// The home at this node's own address, if another node is better off to carry its calls.
+    pub(crate) fn to_evacuate(&self) -> Option<Leaving> {
+        self.cluster.read(|state| {
+            let id = state.own_home_to_evacuate(self.cluster.node())?;
+            Some(Leaving { id, epoch: state.home(id)?.epoch, is_own: true })
+        })
+    }
+
     /// Which calls of a home another could adopt without loss.
     pub(crate) fn mobility(&self, home: HomeId) -> Adoptability {
         let (resources, records) = (self.resources(), self.records(home));
@@ -309,15 +317,6 @@ impl Replica {
                 let limit = state.resources().concurrent(scope);
                 limit.is_some_and(|limit| state.usage(scope).concurrent > limit)
             })
-        })
-    }
-
-    /// Whether this node holds a floating home, or the holder of one can't carry calls.
-    pub(crate) fn is_needed_for_homes(&self) -> bool {
-        self.cluster.read(|state| {
-            let mut holders = state.homes().filter_map(|(_, home)| home.floating().and(home.holder));
-            holders
-                .any(|holder| holder == self.node() || state.node(holder).is_some_and(|node| node.exhausted))
         })
     }
 

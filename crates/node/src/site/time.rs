@@ -24,10 +24,20 @@ pub(crate) struct Readings<'a> {
 pub(crate) enum Majority {
     /// This node is the only member.
     Alone,
-    /// Their median.
-    At(WallTime),
+    /// Their median, and whether a majority of the members agree with it.
+    At { median: WallTime, is_agreed: bool },
     /// No majority of them is known.
     Unknown,
+}
+
+/// What the reports of the other nodes show.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Survey {
+    pub(crate) majority: Majority,
+    /// Elapsed time with outages, by the monotonic clock of a node that knows it.
+    pub(crate) counted: Option<ClusterTime>,
+    /// Whether every member has reported.
+    pub(crate) is_complete: bool,
 }
 
 /// Follows the cluster's wall clocks and its elapsed time.
@@ -35,9 +45,14 @@ pub(crate) enum Majority {
 pub(crate) struct Timekeeper {
     /// The time of the majority, and when it was read.
     majority: Option<(WallTime, Instant)>,
+    /// Whether a majority of the members agreed on that time.
+    is_agreed: bool,
+    is_alone: bool,
+    /// Since when this node leads and has no `counted`.
+    waits_since: Option<Instant>,
     /// Since when the majority shows another time than that.
     differs_since: Option<Instant>,
-    /// Elapsed time with outages when the calendar was last settled. `None` if this process has not seen it settled.
+    /// Elapsed time with outages when the calendar was last settled, or as another node has reported it.
     counted: Option<(ClusterTime, Instant)>,
 }
 
@@ -58,41 +73,70 @@ impl Timekeeper {
         self.majority.map(|(wall, at)| later(wall, now.since(at)))
     }
 
+    /// Elapsed time with outages by this node's monotonic clock. `None` if the process has never known it.
+    pub(crate) fn counted(&self, now: Instant) -> Option<ClusterTime> {
+        self.counted.map(|(time, at)| time + now.since(at))
+    }
+
     /// Takes a new reading. Returns the report that the leader of `term` proposes, if one is due.
     pub(crate) fn update(
         &mut self,
         readings: Readings<'_>,
-        majority: Majority,
+        survey: Survey,
         leads: Option<u64>,
     ) -> Option<CalendarReport> {
-        let Readings { now, own, elapsed, calendar, is_settled } = readings;
-        self.follow(now, majority);
+        let Readings { now, elapsed, calendar, is_settled, .. } = readings;
+        self.follow(now, survey.majority);
         if is_settled {
             // A batch that is applied late shows an old time. So the last reading counts on, as slowly as a clock may.
             let last = self.counted.map(|(time, at)| time + now.since(at) * 97 / 100);
             self.counted = Some((calendar.with_outages(elapsed).max(last.unwrap_or_default()), now));
+            if self.majority.is_none() && !self.is_alone {
+                // The node has just started, and the reports of the others have not arrived yet.
+                self.majority = Some((calendar.date(elapsed), now));
+                self.is_agreed = calendar.is_agreed();
+            }
+        } else if self.counted.is_none() {
+            self.counted = survey.counted.map(|time| (time, now));
         }
-        let term = leads?;
+        self.report(readings, survey, leads?)
+    }
+
+    fn report(&mut self, readings: Readings<'_>, survey: Survey, term: u64) -> Option<CalendarReport> {
+        let Readings { now, own, elapsed, calendar, is_settled } = readings;
+        if self.counted.is_none() {
+            // Only wall clocks can tell how long this node was down, unless another has kept running.
+            let has_waited = now.since(*self.waits_since.get_or_insert(now)) >= REPORTS_WITHIN;
+            let may_learn_more = calendar.is_kept() && !survey.is_complete && !has_waited;
+            if survey.majority == Majority::Unknown || may_learn_more {
+                return None;
+            }
+        }
         let lost_ms = u64::try_from(self.unreported_outage(readings).as_millis()).unwrap_or(u64::MAX);
-        let offset_ms = if majority != Majority::Unknown {
-            self.date(now, own).0.saturating_sub_unsigned(elapsed.0)
-        } else if self.counted.is_some() {
-            calendar.offset_ms().saturating_add_unsigned(lost_ms)
+        let (offset_ms, is_agreed) = if survey.majority == Majority::Unknown {
+            (calendar.offset_ms().saturating_add_unsigned(lost_ms), calendar.is_agreed())
         } else {
-            // Only wall clocks can tell how long this node was down, and one alone is not trusted.
-            return None;
+            (self.date(now, own).0.saturating_sub_unsigned(elapsed.0), self.is_agreed)
         };
+        let mut is_billed = self.counted.is_some() || is_agreed && calendar.is_agreed();
+        if planted("disputed-outage-billed") {
+            is_billed = true;
+        }
         // Until an entry of this term is applied, the calendar is settled for an earlier one.
         let is_first = !is_settled && !calendar.is_settled(term);
-        let has_moved = calendar.is_settled(term) && offset_ms.abs_diff(calendar.offset_ms()) > DRIFT_MS_MAX;
-        (is_first || has_moved).then_some(CalendarReport { term, offset_ms, lost_ms })
+        let has_changed =
+            offset_ms.abs_diff(calendar.offset_ms()) > DRIFT_MS_MAX || is_agreed && !calendar.is_agreed();
+        let is_due = is_first || calendar.is_settled(term) && has_changed;
+        is_due.then_some(CalendarReport { term, offset_ms, lost_ms, is_agreed, is_billed })
     }
 
     fn follow(&mut self, now: Instant, majority: Majority) {
-        let wall = match majority {
-            Majority::At(wall) => wall,
+        self.is_alone = majority == Majority::Alone;
+        let (wall, is_agreed) = match majority {
+            Majority::At { median, is_agreed } => (median, is_agreed),
             Majority::Alone => {
                 self.majority = None;
+                self.is_agreed = true;
                 return;
             }
             Majority::Unknown => return,
@@ -106,6 +150,7 @@ impl Timekeeper {
         }
         self.differs_since = None;
         self.majority = Some((wall, now));
+        self.is_agreed = is_agreed;
     }
 
     /// The time that elapsed time has lost since the calendar was last settled.
@@ -114,13 +159,18 @@ impl Timekeeper {
         if is_settled {
             return Duration::ZERO;
         }
-        match self.counted {
-            Some((time, at)) => (time + now.since(at)).since(calendar.with_outages(elapsed)),
+        match self.counted(now) {
+            Some(time) => time.since(calendar.with_outages(elapsed)),
             None => {
                 let ahead_ms = self.date(now, own).0.saturating_sub(calendar.date(elapsed).0);
                 Duration::from_millis(u64::try_from(ahead_ms).unwrap_or(0))
             }
         }
+    }
+
+    /// Whether the times of calls lack an outage that only the leader's report can tell.
+    pub(crate) fn awaits_outage(&self, readings: Readings<'_>) -> bool {
+        readings.calendar.is_kept() && !readings.is_settled && self.counted.is_none() && !self.is_alone
     }
 
     /// The present time of a recorded call: the times in its record, continued by elapsed time. So its duration does not
@@ -135,7 +185,8 @@ impl Timekeeper {
             Phase::Answered { confirm, .. } => Some((confirm.answered_at, record.moments.answered)),
             Phase::Ringing { .. } => None,
         };
-        let unreported = self.unreported_outage(readings);
+        let unreported =
+            if self.awaits_outage(readings) { Duration::ZERO } else { self.unreported_outage(readings) };
         let continued = |(wall, committed_at): (WallTime, ClusterTime)| {
             Some(later(wall, readings.calendar.billed_between(committed_at, readings.elapsed, unreported)?))
         };
@@ -155,7 +206,9 @@ pub(crate) fn later(wall: WallTime, by: Duration) -> WallTime {
 }
 
 /// Two clocks agree if they differ by at most this.
-pub(super) const AGREEMENT_MS: u64 = 2_000;
+pub(crate) const AGREEMENT_MS: u64 = 2_000;
+/// The time within which a running node has reported.
+const REPORTS_WITHIN: Duration = Duration::from_millis(1_500);
 /// The time for which the majority must show another time before calendar time steps.
 const STEP_AFTER: Duration = Duration::from_secs(2);
 /// The error of the replicated calendar at which the leader corrects it.
@@ -169,11 +222,15 @@ mod tests {
         Instant::ZERO + Duration::from_millis(ms)
     }
 
+    fn agreed(ms: i64) -> Majority {
+        Majority::At { median: WallTime(ms), is_agreed: true }
+    }
+
     #[test]
     fn the_own_clock_is_used_while_the_majority_agrees() {
         let mut keeper = Timekeeper::default();
         assert_eq!(keeper.date(at(0), WallTime(7)), WallTime(7));
-        keeper.follow(at(0), Majority::At(WallTime(100_000)));
+        keeper.follow(at(0), agreed(100_000));
         keeper.follow(at(500), Majority::Unknown);
         assert_eq!(keeper.date(at(1_000), WallTime(103_000)), WallTime(103_000));
         assert_eq!(keeper.date(at(1_000), WallTime(103_001)), WallTime(101_000));
@@ -185,7 +242,7 @@ mod tests {
     fn calendar_time_steps_only_when_the_majority_stays_at_another_time() {
         let mut keeper = Timekeeper::default();
         let mut date_after = |ms: u64, offset_ms: i64| {
-            keeper.follow(at(ms), Majority::At(WallTime(ms.cast_signed() + offset_ms)));
+            keeper.follow(at(ms), agreed(ms.cast_signed() + offset_ms));
             keeper.date(at(ms), WallTime(0)).0 - ms.cast_signed()
         };
         assert_eq!(date_after(0, 100_000), 100_000);

@@ -1,9 +1,9 @@
 //! The problems of all nodes, and their endpoints for probes.
 //!
-//! A node that has either sends `HEALTH` beside each status report, followed by lines of text: `problem ASPECT 0|1 MESSAGE`
+//! A node that has either sends `HEALTH` beside each status report, followed by lines of text: `problem ASPECT SEVERITY MESSAGE`
 //! and `probe ADDRESS 0|1 INTERFACE`. Lines of a newer release are skipped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use machine::Instant;
 use crate::lock;
 use crate::observe::metrics::header;
 use crate::site::Site;
-use crate::site::health::{Aspect, Problem};
+use crate::site::health::{Aspect, Problem, Severity};
 use crate::status::reachability::{Endpoint, PROBE_EVERY, Reachability, Reported};
 
 /// Exchanges health reports with the other nodes.
@@ -32,7 +32,10 @@ struct HealthReport {
 
 impl HealthReports {
     pub(crate) fn new(site: Arc<Site>) -> HealthReports {
-        HealthReports { reachability: Reachability::new(site.clone()), site, received: Mutex::default() }
+        let reachability = Reachability::new(site.clone());
+        let reports = HealthReports { reachability, site, received: Mutex::default() };
+        reports.compare_interfaces();
+        reports
     }
 
     /// Probes the other nodes, for as long as this one runs.
@@ -52,15 +55,48 @@ impl HealthReports {
 
     fn fresh(&self) -> Vec<(NodeId, HealthReport, Duration)> {
         let now = self.site.now();
-        let mut received = lock(&self.received);
-        received.retain(|_, (_, at)| now.since(*at) < FRESH);
-        received.iter().map(|(node, (report, at))| (*node, report.clone(), now.since(*at))).collect()
+        let received = lock(&self.received);
+        let all = received.iter().map(|(node, (report, at))| (*node, report, now.since(*at)));
+        all.filter(|(.., age)| *age < FRESH).map(|(node, report, age)| (node, report.clone(), age)).collect()
     }
 
-    /// The problems of this node, and of each other node that has reported recently.
+    /// The problems of all nodes. A silent one keeps those of its keys, which may explain its silence.
     pub(crate) fn problems(&self) -> BTreeMap<NodeId, Vec<Problem>> {
-        let others = self.fresh().into_iter().map(|(node, report, _)| (node, report.problems));
-        others.chain([(self.site.cluster.node(), self.site.problems())]).collect()
+        let now = self.site.now();
+        let mut all = BTreeMap::from([(self.site.cluster.node(), self.site.problems())]);
+        let alive = self.others_alive();
+        for (node, (report, at)) in lock(&self.received).iter() {
+            let mut problems = report.problems.clone();
+            if now.since(*at) >= FRESH {
+                problems.retain(|problem| problem.aspect == Aspect::Keys && !alive.contains(node));
+            }
+            all.insert(*node, problems);
+        }
+        all
+    }
+
+    /// Tells this node's health which faults of interfaces the other nodes have.
+    pub(crate) fn compare_interfaces(&self) {
+        let mut faults: BTreeMap<NodeId, BTreeSet<String>> =
+            self.others_alive().into_iter().map(|node| (node, BTreeSet::new())).collect();
+        for (node, report, _) in self.fresh() {
+            let of_interfaces =
+                report.problems.into_iter().filter(|problem| problem.aspect == Aspect::Interface);
+            faults.insert(node, of_interfaces.map(|problem| problem.message).collect());
+        }
+        *lock(&self.site.health.faults_elsewhere) = faults.into_values().collect();
+    }
+
+    fn others_alive(&self) -> BTreeSet<NodeId> {
+        let own = self.site.cluster.node();
+        self.site.cluster.read(|state| {
+            state.nodes().filter(|(id, node)| node.alive && *id != own).map(|(id, _)| id).collect()
+        })
+    }
+
+    /// Drops the report of a removed node.
+    pub(crate) fn forget(&self, node: NodeId) {
+        lock(&self.received).remove(&node);
     }
 
     /// The frame for the other nodes; `None` if there is nothing to report.
@@ -86,7 +122,7 @@ impl HealthReports {
         );
         for aspect in Aspect::ALL {
             let of_aspect = problems.iter().filter(|problem| problem.aspect == aspect);
-            let level = of_aspect.map(|problem| 1 + u8::from(problem.stops_calls)).max().unwrap_or(0);
+            let level = of_aspect.map(|problem| 1 + u8::from(problem.stops_calls())).max().unwrap_or(0);
             let _ = writeln!(out, "banyan_health{{of=\"{}\"}} {level}", aspect.name());
         }
         header(out, "clock_offset_seconds", "how far this node's clock is ahead of the majority's", "gauge");
@@ -96,9 +132,14 @@ impl HealthReports {
 
 fn write(report: &HealthReport) -> Vec<u8> {
     let mut text = String::new();
-    for Problem { aspect, stops_calls, message } in &report.problems {
+    for Problem { aspect, severity, message } in &report.problems {
         let message = message.replace('\n', " ");
-        let _ = writeln!(text, "problem {} {} {message}", aspect.name(), u8::from(*stops_calls));
+        let severity = match severity {
+            Severity::Note => "note",
+            Severity::Urgent => "urgent",
+            Severity::StopsCalls => "stops-calls",
+        };
+        let _ = writeln!(text, "problem {} {severity} {message}", aspect.name());
     }
     for Endpoint { interface, at, reaches } in &report.endpoints {
         let _ = writeln!(text, "probe {at} {} {interface}", u8::from(*reaches));
@@ -110,13 +151,14 @@ fn read(bytes: &[u8]) -> HealthReport {
     let mut report = HealthReport::default();
     for line in String::from_utf8_lossy(bytes).lines() {
         match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
-            ["problem", name, flag, message] => {
+            ["problem", name, severity, message] => {
+                let severity = match severity {
+                    "stops-calls" => Severity::StopsCalls,
+                    "urgent" => Severity::Urgent,
+                    _ => Severity::Note,
+                };
                 if let Some(aspect) = Aspect::ALL.into_iter().find(|aspect| aspect.name() == name) {
-                    report.problems.push(Problem {
-                        aspect,
-                        stops_calls: flag == "1",
-                        message: message.to_owned(),
-                    });
+                    report.problems.push(Problem { aspect, severity, message: message.to_owned() });
                 }
             }
             ["probe", at, flag, interface] => {
@@ -147,7 +189,7 @@ mod tests {
     fn a_report_is_read_back_and_unknown_lines_are_skipped() {
         let message = "eth0 has no link".to_owned();
         let report = HealthReport {
-            problems: vec![Problem { aspect: Aspect::Interface, stops_calls: true, message }],
+            problems: vec![Problem { aspect: Aspect::Interface, severity: Severity::StopsCalls, message }],
             endpoints: vec![Endpoint {
                 interface: String::new(),
                 at: "[2001:db8::1]:40000".parse().unwrap(),
@@ -155,7 +197,10 @@ mod tests {
             }],
         };
         let frame = write(&report);
-        assert_eq!(&frame[1..], b"problem interface 1 eth0 has no link\nprobe [2001:db8::1]:40000 0 \n");
+        assert_eq!(
+            &frame[1..],
+            b"problem interface stops-calls eth0 has no link\nprobe [2001:db8::1]:40000 0 \n"
+        );
         assert_eq!(read(&[&frame[1..], b"problem fan 1 stands\nprobe x 1 a\nnew\n\xff"].concat()), report);
     }
 }

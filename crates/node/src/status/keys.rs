@@ -28,8 +28,6 @@ pub struct KeyReport {
     pub under_secondary: usize,
     /// The number of gateways, sinks and ACME keys whose secrets it can't decrypt.
     pub unreadable: usize,
-    /// What the operator must attend to.
-    pub warnings: Vec<KeyWarning>,
 }
 
 /// The fingerprints of a node's cluster secrets.
@@ -52,16 +50,7 @@ pub struct CertificateExpiry {
     pub expires: WallTime,
 }
 
-/// A warning about a certificate or secret.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyWarning {
-    /// Whether something fails already, or will within a week.
-    pub is_urgent: bool,
-    /// The problem and its remedy.
-    pub text: String,
-}
-
-/// The last key report of each node. That of a silent node stays, since it may explain the silence.
+/// The last key report of each node.
 pub(crate) struct KeyReports {
     site: Arc<Site>,
     reports: Mutex<BTreeMap<NodeId, KeyReport>>,

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use machine::museum::planted;
 
 use crate::lock;
 use crate::site::Site;
-use crate::site::health::{Aspect, Problem};
+use crate::site::health::{Aspect, Problem, Severity};
 
 /// Whether a datagram is a probe between nodes, or the reply to one.
 pub fn is_probe(bytes: &[u8]) -> bool {
@@ -94,6 +95,7 @@ impl Reachability {
     /// Judges the probes so far, and sends the next. `others` is ordered by node.
     pub(crate) fn probe(&self, others: &[Reported]) {
         let mut problems = Vec::new();
+        let mut is_unproven = false;
         for prober in &self.probers {
             let local = prober.socket.local();
             let is_peer = |(_, endpoint, _): &&Reported| {
@@ -107,7 +109,9 @@ impl Reachability {
             };
             prober.socket.send(&neighbours.iter().map(request).collect::<Vec<_>>());
             problems.extend(verdict.problem(local.ip()));
+            is_unproven |= verdict == Verdict::Unproven;
         }
+        self.site.health.is_unproven.store(is_unproven, Ordering::Relaxed);
         self.site.health.set(self.site.now(), Aspect::Reachability, problems);
     }
 }
@@ -162,6 +166,8 @@ enum Verdict {
     Good,
     /// All paths have failed, and the other nodes may be no better off.
     Unclear,
+    /// No path has worked since the start, and another node's link works. A firewall may drop only the probes.
+    Unproven,
     /// All paths have failed, and another node's link works.
     Dead,
 }
@@ -192,14 +198,23 @@ impl Paths {
         }
         self.by_address = paths;
         let has_failed = self.by_address.values().all(|path| path.unanswered > UNANSWERED_MAX);
-        if neighbours.is_empty() || !self.has_worked || !has_failed {
+        if neighbours.is_empty() || !has_failed {
             return Verdict::Good;
         }
-        let is_witness = |(_, endpoint, age): &&Reported| endpoint.reaches && *age <= WITNESS_AGE_MAX;
+        let mut has_witness =
+            neighbours.iter().any(|(_, endpoint, age)| endpoint.reaches && *age <= WITNESS_AGE_MAX);
         if planted("link-blamed-without-witness") {
-            return Verdict::Dead;
+            has_witness = true;
         }
-        if neighbours.iter().any(is_witness) { Verdict::Dead } else { Verdict::Unclear }
+        if planted("dead-link-tolerated") {
+            has_witness = false;
+        }
+        match (self.has_worked, has_witness) {
+            (true, true) => Verdict::Dead,
+            (true, false) => Verdict::Unclear,
+            (false, true) => Verdict::Unproven,
+            (false, false) => Verdict::Good,
+        }
     }
 }
 
@@ -208,10 +223,13 @@ impl Verdict {
         let advice = match self {
             Verdict::Good => return None,
             Verdict::Unclear => "check the network and its firewalls",
-            Verdict::Dead => "the others reach each other, so check this machine's link and firewall",
+            Verdict::Dead | Verdict::Unproven => {
+                "the others reach each other, so check this machine's link and firewall"
+            }
         };
         let message = format!("no other node answers UDP probes from {address}: {advice}");
-        Some(Problem { aspect: Aspect::Reachability, stops_calls: self == Verdict::Dead, message })
+        let severity = if self == Verdict::Dead { Severity::StopsCalls } else { Severity::Note };
+        Some(Problem { aspect: Aspect::Reachability, severity, message })
     }
 }
 
@@ -253,7 +271,8 @@ mod tests {
         let (working, failed) = (reported(2, true), reported(2, false));
         let stale = (working.0, working.1.clone(), Duration::from_secs(2));
         let mut paths = Paths::default();
-        assert!((0..20).all(|_| paths.next_round(&[&working]) == Verdict::Good));
+        assert!((0..20).all(|_| paths.next_round(&[&failed]) == Verdict::Good));
+        assert_eq!(paths.next_round(&[&working]), Verdict::Unproven);
         assert!(!paths.reaches());
         paths.answered(working.1.at);
         assert!(paths.reaches());

@@ -12,7 +12,7 @@ use call::{Control, Input};
 use cluster::Mark;
 use cluster::detector::Liveness;
 use cluster::log::{SYNC_BOUNDS_US, SyncSample};
-use machine::{Instant, WallTime};
+use machine::{ClusterTime, Instant, WallTime};
 
 use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
@@ -20,7 +20,7 @@ use crate::lock;
 use crate::site::Site;
 use crate::site::networks::Published;
 use crate::status::addresses::{self, ADDRESSES};
-use crate::status::clocks::Clocks;
+use crate::status::clocks::{Clocks, ReportedClocks};
 use crate::status::health::{HEALTH, HealthReports};
 use crate::status::hooks::{HOOKS, Hooks};
 use crate::status::keys::{KEYS, KeyReports};
@@ -52,6 +52,8 @@ pub struct Report {
     pub marks: Vec<Mark>,
     /// Its wall clock. Releases up to 0.3 do not report it.
     pub wall: Option<WallTime>,
+    /// The cluster's elapsed time with outages, by its monotonic clock. `None` if it has not known that since its start.
+    pub counted: Option<ClusterTime>,
 }
 
 /// The newest reports, and how long ago each came.
@@ -113,6 +115,7 @@ impl Reporter {
         loop {
             let now = self.site.now();
             let report = self.own_report(now.since(began));
+            self.health.compare_interfaces();
             let frames = [Some(write(&report)), self.hooks.frame(), self.health.frame(), self.keys.frame()];
             let own = self.site.cluster.node();
             lock(&self.reports).heard.insert(own, (report, now));
@@ -148,6 +151,7 @@ impl Reporter {
             lights: self.site.cluster.cluster().standing().lights,
             marks: self.site.cluster.cluster().marks(),
             wall: Some(self.site.world.clock.wall()),
+            counted: self.site.counted_time(),
         }
     }
 
@@ -171,6 +175,7 @@ impl Reporter {
     /// Drops the report of a removed node.
     pub(crate) fn forget(&self, node: NodeId) {
         lock(&self.reports).forget(node);
+        self.health.forget(node);
     }
 
     /// The number of nodes whose state differs from this one's.
@@ -193,13 +198,12 @@ impl Reporter {
     /// The wall clocks in those reports.
     pub(crate) fn clocks(&self) -> Clocks {
         let now = self.site.now();
-        let reports = lock(&self.reports);
-        let reported = reports
-            .heard
-            .iter()
-            .filter_map(|(node, (report, at))| Some((*node, (report.wall?, now.since(*at)))));
-        let reported = reported.collect();
-        drop(reports);
+        let mut reported = BTreeMap::new();
+        for (node, (report, at)) in &lock(&self.reports).heard {
+            if let Some(wall) = report.wall {
+                reported.insert(*node, ReportedClocks { wall, counted: report.counted, age: now.since(*at) });
+            }
+        }
         Clocks::read(&self.site, &reported)
     }
 
@@ -352,7 +356,8 @@ fn write(report: &Report) -> Vec<u8> {
     let marks = report.marks.iter().take(MARKS_MAX).flat_map(|mark| [mark.index, mark.digest]);
     let marks = marks.chain(std::iter::repeat(0)).take(2 * MARKS_MAX);
     let wall = report.wall.map(|wall| wall.0.cast_unsigned());
-    let numbers: Vec<u64> = numbers.into_iter().chain(marks).chain(wall).collect();
+    let counted = wall.map(|_| report.counted.map_or(0, |time| time.0));
+    let numbers: Vec<u64> = numbers.into_iter().chain(marks).chain(wall).chain(counted).collect();
     let mut out = vec![REPORT, numbers.len() as u8];
     numbers.iter().for_each(|number| out.extend(number.to_be_bytes()));
     let lights = &report.lights[..report.lights.len().min(usize::from(u8::MAX))];
@@ -387,7 +392,9 @@ fn read(bytes: &[u8]) -> Option<Report> {
     let marks = std::iter::repeat_with(|| Mark { index: number(), digest: number() });
     let marks = marks.take(MARKS_MAX).filter(|mark| mark.index > 0).collect();
     let wall = numbers.next().map(|wall| WallTime(wall.cast_signed()));
+    let counted = numbers.next().filter(|ms| *ms > 0).map(ClusterTime);
     Some(Report {
+        counted,
         up_s,
         ready,
         lease,
@@ -419,6 +426,7 @@ mod tests {
             lights: vec![(NodeId(1), Liveness::Alive), (NodeId(3), Liveness::Dead)],
             marks: (1..=5).map(|step| Mark { index: step * 16, digest: u64::MAX - step }).collect(),
             wall: Some(WallTime(1_767_225_600_000)),
+            counted: Some(ClusterTime(9_000)),
         }
     }
 
@@ -433,7 +441,11 @@ mod tests {
 
     #[test]
     fn the_clock_is_optional_and_follows_any_number_of_marks() {
-        for report in [Report { wall: None, ..report() }, Report { marks: Vec::new(), ..report() }] {
+        for report in [
+            Report { wall: None, counted: None, ..report() },
+            Report { counted: None, ..report() },
+            Report { marks: Vec::new(), ..report() },
+        ] {
             assert_eq!(read(&write(&report)[1..]), Some(report));
         }
     }
@@ -442,7 +454,7 @@ mod tests {
     fn a_newer_release_may_say_more() {
         let mut bytes = write(&report());
         bytes[1] += 1;
-        let after_numbers = 2 + 18 * 8;
+        let after_numbers = 2 + 19 * 8;
         bytes.splice(after_numbers..after_numbers, [9; 8]);
         assert_eq!(read(&bytes[1..]), Some(report()));
     }

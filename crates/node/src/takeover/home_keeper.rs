@@ -141,7 +141,11 @@ impl HomeKeeper {
     /// re-INVITE. False if the home stays.
     pub(crate) async fn share_homes(&self) -> bool {
         let _one_at_a_time = self.moves.sharing.lock().await;
-        let Some(Leaving { id, epoch, is_own }) = self.site.cluster.to_yield() else {
+        let mut leaving = self.site.cluster.to_yield();
+        if leaving.is_none() && self.site.health.is_disconnected() {
+            leaving = self.site.cluster.to_evacuate();
+        }
+        let Some(Leaving { id, epoch, is_own }) = leaving else {
             *lock(&self.moves.movable_since) = None;
             *lock(&self.moves.ringing_until) = None;
             return false;
@@ -168,7 +172,7 @@ impl HomeKeeper {
         moved
     }
 
-    /// Gives the floating homes away as soon as a network fails, since their calls are silent meanwhile. Never returns.
+    /// Gives the homes away as soon as a network fails, since their calls are silent meanwhile. Never returns.
     pub(crate) async fn evacuate(self: Arc<HomeKeeper>) {
         loop {
             self.site.health.disconnected.notified().await;
@@ -205,12 +209,13 @@ impl HomeKeeper {
     }
 
     /// Whether this node's own address may be released: no call begins or rings there, and every party accepts the
-    /// re-INVITE of an adopting node. Until then its calls are left to end by themselves.
+    /// re-INVITE of an adopting node. Until then its calls are left to end by themselves, unless its link stays dead.
     fn may_close(&self, home: HomeId) -> bool {
         let readiness = &self.site.readiness;
         let (cluster, now) = (&self.site.cluster, self.site.now());
-        let may_move =
-            (readiness.is_drained() || readiness.is_draining()) && cluster.mobility(home).staying.is_empty();
+        let is_disconnected = self.site.health.is_disconnected();
+        let is_lossless = cluster.mobility(home).staying.is_empty();
+        let may_move = is_disconnected || (readiness.is_drained() || readiness.is_draining()) && is_lossless;
         // A call in set-up without a record is about to get one, or was rejected and waits for its ACK.
         let mut since = lock(&self.moves.movable_since);
         *since = (may_move && cluster.may_send()).then(|| since.unwrap_or(now));
@@ -218,7 +223,7 @@ impl HomeKeeper {
         if planted("refusal-holds-the-home") {
             return may_move && self.calls.in_setup() == 0;
         }
-        may_move && (self.calls.in_setup() == 0 || has_waited)
+        may_move && (is_lossless && self.calls.in_setup() == 0 || has_waited)
     }
 
     /// Stops receiving at a home, waits for pending proposals to be applied, and sends the resulting messages.

@@ -278,26 +278,35 @@ fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
     let route = conversation.route.take().expect("a route has led here");
     conversation.partner = Some(person);
     conversation.reached.push(route.index);
-    conversation.events.extend(route.events());
     let features = route.features.0.iter().filter(|feature| **feature != Feature::Long);
     conversation.verdict.features.0.extend(features);
     let has_passed = |stage| route.stages.iter().any(|(passed, _)| *passed == stage);
-    let (skipped, exception) =
-        if route.features.has_any(&[Feature::Bot, Feature::BotFails]) && !has_passed(Stage::Bot) {
-            (
-                "bot",
-                cx.conditions
-                    .had_outage(Some(Service::Streams), route.began, cx.now)
-                    .then_some(Exception::ServiceOutage),
-            )
-        } else if route.features.has(Feature::Menu)
-            && !has_passed(Stage::Menu)
-            && !conversation.verdict.features.has(Feature::Hold)
-        {
-            ("menu", conversation.verdict.if_disturbed(route.began, Exception::AudioGap))
-        } else {
-            return;
-        };
+    let has_skipped_bot =
+        route.features.has_any(&[Feature::Bot, Feature::BotFails]) && !has_passed(Stage::Bot);
+    if has_skipped_bot && cx.operator.may_have_applied(&[Feature::Delete], route.began) {
+        // The flow of a deleted trunk calls no target, and its record must say so.
+        if !cx.conditions.had_outage(Some(Service::Streams), route.began, cx.now) {
+            conversation.events.extend(["flow-without-target"]);
+        }
+        conversation.verdict.exceptions.insert(Exception::RefusedByRule);
+        return;
+    }
+    conversation.events.extend(route.events());
+    let (skipped, exception) = if has_skipped_bot {
+        (
+            "bot",
+            cx.conditions
+                .had_outage(Some(Service::Streams), route.began, cx.now)
+                .then_some(Exception::ServiceOutage),
+        )
+    } else if route.features.has(Feature::Menu)
+        && !has_passed(Stage::Menu)
+        && !conversation.verdict.features.has(Feature::Hold)
+    {
+        ("menu", conversation.verdict.if_disturbed(route.began, Exception::AudioGap))
+    } else {
+        return;
+    };
     conversation.verdict.fail_unless(
         exception,
         SERVED,

@@ -66,3 +66,22 @@ fn a_paused_call_is_not_joined_to_a_chain_that_would_go_on_recording() {
     refer_replacing(colleague, consultation).send().receives(403);
     is_notified(refer_replacing(consultation, colleague).send().receives(202), 403);
 }
+
+#[test]
+fn a_resume_while_the_target_answers_covers_both_calls() {
+    for delay_ms in 0..30 {
+        let ladder = recorded_cluster();
+        let peers = Peers::of(&ladder);
+        let (customer, agent) = peers.incoming();
+        pause(&ladder, 0);
+        let api = ladder.api();
+        let id = api.of_calls("id").remove(0);
+        refer(agent, OWN).send().receives(202);
+        let colleague = peers.pbx.is_called().responds(180).responds(200);
+        ladder.wait(Duration::from_millis(delay_ms));
+        api.order(&id, "recording", &serde_json::json!({ "action": "resume" }));
+        colleague.receives("ACK");
+        settle(&ladder, [customer, agent, colleague], 3);
+        assert_eq!(unpaused(&ladder), 2, "{delay_ms} ms after the answer");
+    }
+}

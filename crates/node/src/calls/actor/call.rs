@@ -81,6 +81,8 @@ pub(crate) struct State {
     committer: Committer,
     /// The monotonic time and the call's own time at which this actor started.
     since: (Instant, WallTime),
+    /// The record of an answered call that was restored before the length of an outage was known.
+    before_outage: Option<Arc<CallRecord>>,
     begin: Option<(Arc<Context>, Begin)>,
     /// Inputs that arrived before the state machine existed.
     early: Vec<Input>,
@@ -113,7 +115,16 @@ impl State {
             Begin::Record(record) => site.time_of_call(record),
             Begin::Arrival(_) | Begin::Inquiry(..) => site.wall(),
         };
+        let before_outage = match &begin.1 {
+            Begin::Record(record)
+                if matches!(record.phase, call::Phase::Answered { .. }) && site.awaits_outage() =>
+            {
+                Some(record.clone())
+            }
+            Begin::Record(_) | Begin::Arrival(_) | Begin::Inquiry(..) => None,
+        };
         Box::new(State {
+            before_outage,
             id,
             home,
             committer,
@@ -130,6 +141,16 @@ impl State {
             is_idling: false,
             tasks: Arc::default(),
         })
+    }
+
+    /// Adds an outage to the call's time, once its length is known.
+    fn count_outage(&mut self, site: &Site) {
+        if let Some(record) = &self.before_outage
+            && !site.awaits_outage()
+        {
+            self.since = (site.now(), site.time_of_call(record));
+            self.before_outage = None;
+        }
     }
 
     /// Its entry in the timer wheel.
@@ -230,6 +251,7 @@ impl CallActor {
     /// Hands a message to the state machine.
     fn receive(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
         self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
+        state.count_outage(&self.calls.site);
         let (now, wall) = self.time(state.since);
         if matches!(msg, Msg::Due) {
             if planted("timer-outlives-its-call") {
