@@ -50,7 +50,15 @@ impl Transactions {
     /// Retransmits what is due. Returns the messages that have timed out.
     pub(super) fn poll(&mut self, now: Instant, link: &mut Link) -> Vec<Message> {
         let expired = self.pending.extract_if(.., |pending| pending.end <= now && !pending.is_proceeding);
-        let expired = expired.map(|pending| pending.message).collect();
+        let expired: Vec<Message> = expired.map(|pending| pending.message).collect();
+        // The transaction of a response that was never acknowledged is over, and does not repeat it (§17.2.1).
+        for response in expired.iter().filter(|message| message.is_response()) {
+            for reply in self.seen.values_mut() {
+                if reply.as_ref().is_some_and(|reply| reply.text == response.text) {
+                    *reply = None;
+                }
+            }
+        }
         for pending in self.pending.iter_mut().filter(|pending| pending.next <= now && now < pending.end) {
             pending.interval = (pending.interval * 2).min(T2);
             pending.next = now + pending.interval;

@@ -69,6 +69,11 @@ impl Conditions {
             .any(|fault| kinds.contains(&fault.kind) && fault.from <= until && from <= end_of(fault))
     }
 
+    /// Whether a long outage explains that a transaction has timed out at this time.
+    pub fn explains_timeout(&self, at: Instant) -> bool {
+        self.faults.iter().any(|fault| fault.explains_timeout(at))
+    }
+
     /// Whether nothing worse than the death of nodes happened in an interval, or shortly before it.
     pub fn had_only_deaths(&self, from: Instant, until: Instant) -> bool {
         let mut faults =

@@ -26,7 +26,9 @@ struct Done {
     corrupted: BTreeSet<u32>,
     /// Calls of which a message was lost with its connection.
     disconnected: BTreeSet<u32>,
-    /// Those of them in which that message was a peer's BYE.
+    /// Calls of which a party's transaction timed out in a long outage.
+    timed_out: BTreeSet<u32>,
+    /// Calls of which a peer's BYE was lost with its connection.
     lost_byes: BTreeSet<u32>,
     /// The times at which a peer could not open a connection, with its address.
     refusals: Vec<(Instant, IpAddr)>,
@@ -141,6 +143,11 @@ impl Effects {
         self.lock().disconnected.insert(number);
     }
 
+    /// A party's transaction has timed out in a long outage.
+    pub fn time_out(&self, number: u32) {
+        self.lock().timed_out.insert(number);
+    }
+
     /// A peer's BYE was lost with its connection.
     pub fn lose_bye(&self, number: u32) {
         self.lock().lost_byes.insert(number);
@@ -224,6 +231,9 @@ impl Effects {
         let done = self.lock();
         if done.corrupted.contains(&number) {
             return Some(Exception::CorruptedMessage);
+        }
+        if done.timed_out.contains(&number) {
+            return Some(Exception::TimedOutInOutage);
         }
         if done.disconnected.contains(&number) {
             return Some(Exception::ConnectionLost);

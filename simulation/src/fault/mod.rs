@@ -357,6 +357,16 @@ pub struct Fault {
     pub amount: i64,
 }
 
+impl Fault {
+    /// Whether it is a long outage in which a transaction that times out at this time was still unanswered.
+    pub fn explains_timeout(&self, at: Instant) -> bool {
+        self.kind == Kind::LongOutage && (self.from..self.until + LAST_RETRANSMISSION).contains(&at)
+    }
+}
+
+/// The nodes need a moment to start, and the last retransmission precedes a timeout by up to 16 s (RFC 3261 §17.1.1.2).
+const LAST_RETRANSMISSION: std::time::Duration = std::time::Duration::from_secs(20);
+
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |at: Instant| at.as_nanos() / 1_000_000;

@@ -63,11 +63,13 @@ pub enum Exception {
     FlowDialling,
     /// A rule of the manual refused a route or a transfer, with its status or an event.
     RefusedByRule,
+    /// A transaction of a party timed out while all nodes were off.
+    TimedOutInOutage,
 }
 
 impl Exception {
     /// Every exception.
-    pub const ALL: [Exception; 30] = [
+    pub const ALL: [Exception; 31] = [
         Exception::HarmedMessage,
         Exception::ConnectionLost,
         Exception::CorruptedMessage,
@@ -98,6 +100,7 @@ impl Exception {
         Exception::LimitUnobserved,
         Exception::FlowDialling,
         Exception::RefusedByRule,
+        Exception::TimedOutInOutage,
     ];
 
     /// The name in reports and in the manual.
@@ -105,6 +108,7 @@ impl Exception {
         match self {
             Exception::FlowDialling => "flow-dialling",
             Exception::RefusedByRule => "refused-by-rule",
+            Exception::TimedOutInOutage => "timed-out-in-outage",
             Exception::HarmedMessage => "harmed-message",
             Exception::ConnectionLost => "connection-lost",
             Exception::CorruptedMessage => "corrupted-message",

@@ -45,6 +45,13 @@ impl JudgedCalls {
 pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects, plan: &Plan) {
     let called = |number: u32| plan.calls.iter().find(|call| call.number == number);
     for (number, story) in &stories.calls {
+        let is_timed_out = |end: &End| match &end.ended {
+            Some((at, Outcome::TimedOut(_) | Outcome::Broken(Violation::Missing { header: "PRACK" }))) => plan.faults.iter().any(|fault| fault.explains_timeout(*at)),
+            _ => false,
+        };
+        if story.ends().any(is_timed_out) {
+            effects.time_out(*number);
+        }
         let limited = effects.is_limited(*number);
         let node = called(*number).and_then(|call| node_at(call.to));
         let adoption = effects.adoption(*number);
@@ -66,7 +73,10 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
     if let (false, Some(peer)) = (changed, effects.any_shut()) {
         oracle.found(at, HEARD, format!("the connection of {peer} is closed for what came on it"));
     }
-    let harmless = effects.counts().keys().all(|kind| *kind >= Kind::Isolation && *kind != Kind::DeadLink);
+    let harmless = effects
+        .counts()
+        .keys()
+        .all(|kind| *kind >= Kind::Isolation && !matches!(kind, Kind::DeadLink | Kind::LongOutage));
     // The INVITE of a lost home may be cancelled before it was sent.
     if let (true, Some(stray)) = (harmless && !effects.any_adopted(), stories.strays.first()) {
         oracle.found(at, STRAY, stray.clone());

@@ -42,7 +42,16 @@ impl Conversation {
         }
     }
 
+    /// Records that a party's message never arrived, because all nodes were off for longer than it is repeated.
+    pub(super) fn note_timeouts(&self, cx: &Context<'_>) {
+        if self.legs.iter().filter_map(|leg| leg.phone.timed_out).any(|at| cx.conditions.explains_timeout(at))
+        {
+            cx.effects.time_out(self.call_number());
+        }
+    }
+
     pub(super) fn handle_end(&mut self, cx: &mut Context<'_>, index: usize) {
+        self.note_timeouts(cx);
         let leg = &self.legs[index];
         let (_, ending) = leg.phone.ended.clone().expect("it has ended");
         // The INVITE of a deleted trunk gets no response (I-36), and may time out after its conversation has ended.

@@ -164,6 +164,7 @@ impl Conversation {
             self.verdict.disturbed_at = Some(cx.now);
         }
         self.poll_legs(cx);
+        self.note_timeouts(cx);
         orders::poll_orders(self, cx);
         if self.phase == Phase::Running {
             transfer::poll_transfer(self, cx);
@@ -255,7 +256,9 @@ impl Conversation {
         if overdue.clause == SERVED && self.fail_silently(cx) {
             return;
         }
+        let is_timed_out = cx.effects.harm_to(self.call_number()) == Some(Exception::TimedOutInOutage);
         let exception = match overdue.clause {
+            SERVED | AUDIO if is_timed_out => Some(Exception::TimedOutInOutage),
             ENDS if cx.effects.must_find_hang_up(self.call_number()) && !self.uses_fixed_home(cx) => None,
             ENDS => self.lost_message(cx),
             REQUESTS if self.has_interrupted_request() => self.lost_message(cx),

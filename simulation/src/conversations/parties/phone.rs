@@ -37,6 +37,8 @@ pub(crate) struct Phone {
     wanted: VecDeque<Change>,
     /// Since when the first of those has been requested.
     pub requested: Option<Instant>,
+    /// When one of its transactions first timed out.
+    pub timed_out: Option<Instant>,
     retry_at: Instant,
     refresh_at: Option<Instant>,
     /// The CSeq of the INVITE whose ACK it waits for.
@@ -109,6 +111,7 @@ impl Phone {
             calling: None,
             wanted: VecDeque::new(),
             requested: None,
+            timed_out: None,
             retry_at: now,
             refresh_at: None,
             unacknowledged: None,
@@ -221,6 +224,7 @@ impl Phone {
     /// Does what is due.
     pub fn poll(&mut self, now: Instant, agent: &mut Agent) {
         for message in std::mem::take(&mut agent.dialogs[self.dialog].timed_out) {
+            self.timed_out.get_or_insert(now);
             match (message.status(), message.name()) {
                 (Some(200), _) => self.end(now, agent, Ending::TimedOut("ACK")),
                 (None, "INVITE" | "UPDATE") => self.end(now, agent, Ending::TimedOut("response")),
