@@ -74,14 +74,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
-        name: "queue-place-lost",
-        plans: &["queue-place-lost"],
-        invariant: "I-65",
-        texts: &["has lost its place"],
-        circumstances: &[],
-        faults: &[Kind::MemberRemoved],
-    },
-    KnownFailure {
         name: "refused-reinvite-accepted-later",
         plans: &["refused-reinvite-accepted-later"],
         invariant: "I-13",

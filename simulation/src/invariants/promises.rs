@@ -46,7 +46,9 @@ pub fn judge(oracle: &Oracle, at: Instant, stories: &Stories, effects: &Effects,
     let called = |number: u32| plan.calls.iter().find(|call| call.number == number);
     for (number, story) in &stories.calls {
         let is_timed_out = |end: &End| match &end.ended {
-            Some((at, Outcome::TimedOut(_) | Outcome::Broken(Violation::Missing { header: "PRACK" }))) => plan.faults.iter().any(|fault| fault.explains_timeout(*at)),
+            Some((at, Outcome::TimedOut(_) | Outcome::Broken(Violation::Missing { header: "PRACK" }))) => {
+                plan.faults.iter().any(|fault| fault.explains_timeout(*at))
+            }
             _ => false,
         };
         if story.ends().any(is_timed_out) {

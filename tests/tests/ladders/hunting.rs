@@ -166,3 +166,18 @@ fn a_busy_agent_does_not_hide_the_failover_of_the_next() {
     first.is_called().responds(486);
     assert_eq!(carrier.is_called().first().user(), "+31612345678");
 }
+
+#[test]
+fn a_flow_whose_target_is_full_does_not_begin_again_after_a_takeover() {
+    for delay_ms in (0..60).step_by(2) {
+        let ladder = cluster(
+            "queue = { targets = ['account:1'], max_wait = '8s' } }, { connect = 'sip:one@192.0.2.1' }, { hangup = {}",
+        );
+        let caller = call(ladder.udp("198.51.100.1").answers_by_itself(&["OPTIONS"]));
+        let kill_at = ladder.elapsed() + Duration::from_millis(7_990 + delay_ms);
+        ladder.set("trunk desk", "limits.concurrent = 0");
+        ladder.wait(kill_at - ladder.elapsed());
+        ladder.kill(ladder.holder());
+        caller.within(5).receives("BYE");
+    }
+}

@@ -211,6 +211,9 @@ impl Call {
             runner.begin_step_again(record);
         } else if !runner.app.is_connecting() {
             self.run(|it| it.receive(IvrEvent::Begun));
+        } else if has_no_attempt_since_step(record) {
+            // A limit has refused the step's attempt. To resume the last one would begin the flow again.
+            self.run(|runner| runner.receive(IvrEvent::Unconnected));
         } else if runner.cx.is_answered() {
             runner.play_while_ringing();
             self.open_dialer();
@@ -264,4 +267,13 @@ impl Call {
             self.never_acknowledged();
         }
     }
+}
+
+/// Whether the last attempt of a record is still the one that has led to its flow.
+fn has_no_attempt_since_step(record: &CallRecord) -> bool {
+    if planted("refused-step-restarts-flow") {
+        return false;
+    }
+    record.target().is_some_and(|target| target.flow().is_some())
+        && record.ivr.as_ref().is_some_and(|ivr| ivr.since > record.moments.attempt)
 }

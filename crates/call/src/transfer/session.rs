@@ -19,6 +19,18 @@ pub(super) fn resumed(body: &Bytes) -> Bytes {
     rewritten.map_or_else(|| body.clone(), Bytes::from)
 }
 
+/// A description with the directions of another; `None` if it has them already.
+pub(super) fn with_directions_of(body: &Bytes, other: &Bytes) -> Option<Bytes> {
+    let directions_of =
+        |session: &Session<'_>| session.media().iter().map(sdp::Media::direction).collect::<Vec<_>>();
+    let session = Session::parse(body).ok()?;
+    let directions = directions_of(&Session::parse(other).ok()?);
+    if directions.len() != session.media().len() || directions == directions_of(&session) {
+        return None;
+    }
+    session.rewritten(&Rewrite { directions: &directions, ..Rewrite::default() }).ok().map(Bytes::from)
+}
+
 /// The payload type of the first audio codec of `own` that `other` has too.
 fn common_codec(own: &Session<'_>, other: &Session<'_>) -> Option<u8> {
     let is_common = |name| other.audio().is_some_and(|audio| audio.codecs().any(|it| it.is(name)));

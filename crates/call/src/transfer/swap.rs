@@ -30,6 +30,8 @@ enum Step {
     Unknown,
     /// An offer is sent, in place of this SDP.
     Offered(Bytes),
+    /// That offer was refused, and its directions are offered with the codecs of this SDP.
+    OfferedAgain(Bytes),
 }
 
 impl Stale {
@@ -159,19 +161,31 @@ impl Transferring<'_> {
             if busy || leg.dialog().may_send(Method::Invite, true).is_err() {
                 break;
             }
-            let offer = match std::mem::take(&mut self.state.stale.first) {
-                Step::Offered(earlier) => {
-                    // The session stays as it was (RFC 3261 §14.1), and the relay transcodes.
-                    if leg.has_refused_offer() {
-                        self.media.revert(side, &earlier);
+            let step = std::mem::take(&mut self.state.stale.first);
+            let offer = match &step {
+                Step::Offered(earlier) | Step::OfferedAgain(earlier) if leg.has_refused_offer() => {
+                    // The session stays as it was (RFC 3261 §14.1), and the relay transcodes. But a hold must end.
+                    let refused = self.media.ours(side);
+                    self.media.revert(side, earlier);
+                    if matches!(step, Step::Offered(_)) && self.media.is_anchored() {
+                        session::with_directions_of(&self.media.ours(side), &refused)
+                    } else {
+                        None
                     }
-                    None
                 }
-                step => session::offer_for(self.media, side, step == Step::Unknown)
-                    .and_then(|wanted| self.media.offer_natively(self.cx, side, &wanted).ok()),
+                Step::Offered(_) | Step::OfferedAgain(_) => None,
+                Step::Unchecked | Step::Unknown => {
+                    session::offer_for(self.media, side, step == Step::Unknown)
+                        .and_then(|wanted| self.media.offer_natively(self.cx, side, &wanted).ok())
+                }
             };
             if let Some(offer) = offer {
-                self.state.stale.first = Step::Offered(self.media.ours(side));
+                let earlier = self.media.ours(side);
+                self.state.stale.first = if matches!(step, Step::Offered(_)) {
+                    Step::OfferedAgain(earlier)
+                } else {
+                    Step::Offered(earlier)
+                };
                 self.media.sent(side, offer);
                 self.dialogs.renegotiate(self.cx, self.media, side);
             } else {

@@ -506,6 +506,12 @@ pub static PLANTS: &[Plant] = &[
     plant("dead-link-tolerated", "a home stays at a link that passes nothing", "I-79"),
     plant("disputed-outage-billed", "an outage is billed by clocks that disagree", "I-77")
         .by_test("an_outage_is_not_billed_by_clocks_that_disagree"),
+    plant(
+        "refused-step-restarts-flow",
+        "a flow begins again if its node dies after a limit has refused a step",
+        "I-65",
+    )
+    .by_test("a_flow_whose_target_is_full_does_not_begin_again_after_a_takeover"),
     plant("call-leaks-memory", "each call leaks 2 KiB", "memory is bounded")
         .by_test("t60_after_a_long_load_everything_is_where_it_was"),
     // Mistakes of the simulation itself, which would show as false alarms.

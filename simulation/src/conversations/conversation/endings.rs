@@ -165,7 +165,14 @@ impl Conversation {
         }
         let may_have_missed_refusal =
             cx.effects.harm_to(self.call_number()) == Some(Exception::ConnectionLost);
-        let is_silent = self.waits_for_own_channel(cx)
+        // A spending cap outlasts the run, and with it a queue whose only agent is outside.
+        let waits_for_cap = cx.is_near_cap
+            && self
+                .route
+                .as_ref()
+                .is_some_and(|route| route.has_queue() && route.features.has(Feature::Forward));
+        let is_silent = waits_for_cap
+            || self.waits_for_own_channel(cx)
             || self.may_be_back_in_flow(cx)
             || self.customer().is_none()
                 && (self.has(Feature::Placed) || self.is_unknown_source(cx) || may_have_missed_refusal);
