@@ -116,23 +116,35 @@ impl State {
         homes.find(|(_, home)| home.holder == Some(node) && home.is_fixed_of(node)).map(|(id, _)| *id)
     }
 
-    /// Whether a node must be able to take floating homes: it has one that it would lose otherwise, or the holder
-    /// of one is leaving and has no other taker.
+    /// Whether a node must end its hold-down: no other could adopt calls, it has a floating home that it would lose, or the
+    /// holder of one is leaving and has no other taker.
     pub fn needs_for_homes(&self, node: NodeId) -> bool {
-        self.roster.homes().iter().any(|(id, home)| {
-            let Some(holder) = home.floating().and(home.holder) else { return false };
-            if holder == node {
-                return self.roster.nodes().keys().any(|other| *other != node && self.can_hold(*other, *id));
-            }
-            let is_leaving = self
-                .roster
-                .nodes()
-                .get(&holder)
-                .is_some_and(|holder| holder.exhausted || holder.drained.is_some());
-            is_leaving
-                && self.can_hold(node, *id)
-                && self.taker(*id, Place::Yielded).is_none_or(|taker| taker == node)
-        })
+        let mut able = self
+            .roster
+            .nodes()
+            .iter()
+            .filter(|(_, other)| other.alive && !other.exhausted && other.drained.is_none());
+        // If several have ended it at once, only the first stays so.
+        let is_last_resort = able.next().is_none_or(|(first, _)| *first == node);
+        is_last_resort
+            || self.roster.homes().iter().any(|(id, home)| {
+                let Some(holder) = home.floating().and(home.holder) else { return false };
+                if holder == node {
+                    return self
+                        .roster
+                        .nodes()
+                        .keys()
+                        .any(|other| *other != node && self.can_hold(*other, *id));
+                }
+                let is_leaving = self
+                    .roster
+                    .nodes()
+                    .get(&holder)
+                    .is_some_and(|holder| holder.exhausted || holder.drained.is_some());
+                is_leaving
+                    && self.can_hold(node, *id)
+                    && self.taker(*id, Place::Yielded).is_none_or(|taker| taker == node)
+            })
     }
 
     /// The pending moves of floating homes, if nothing else changes. Nodes yield in any order, so among equals another

@@ -258,7 +258,8 @@ impl Hosts {
         self.dir.path().join(format!("node-{node}.log"))
     }
 
-    fn node_file(&self, node: u8) -> String {
+    /// The usual file of a node, with three homes on `eth0`.
+    pub fn node_file(&self, node: u8) -> String {
         let (own, detect) = (self.net.address(Self::host(node)), self.detect.as_millis());
         let peers = NODES.map(|it| format!("\"{it}@{}:7000\"", self.net.address(Self::host(it))));
         let peers = peers.join(", ");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::{Aspect, NodeHandle};
+use node::{Aspect, NodeConfig, NodeHandle};
 use tests::ladder::{Ladder, node_sip};
 
 use super::{NUMBER, cluster, peers};
@@ -139,4 +139,44 @@ fn a_hold_down_does_not_block_a_drain() {
     ladder.drain(holder);
     ladder.wait(Duration::from_secs(2));
     assert_ne!(ladder.holder(), holder);
+}
+
+#[test]
+fn a_dead_link_stays_dead_when_its_witness_dies() {
+    let ladder = cluster(1);
+    let dead = ladder.holder();
+    ladder.set_service_link(dead, false);
+    ladder.wait(Duration::from_secs(5));
+    let holder = ladder.holder();
+    ladder.kill(6 - dead - holder);
+    ladder.wait(Duration::from_secs(60));
+    assert!(!ladder.at(dead, NodeHandle::is_ready));
+    assert_eq!(ladder.holder(), holder);
+}
+
+#[test]
+fn a_home_leaves_a_link_that_has_died_while_all_nodes_were_off() {
+    let ladder = cluster(1);
+    let dead = ladder.holder();
+    ladder.set_service_link(dead, false);
+    ladder.cut_power(Duration::from_secs(1), 0);
+    ladder.wait(Duration::from_secs(4));
+    assert_ne!(ladder.holder(), dead);
+}
+
+#[test]
+fn a_hold_down_does_not_keep_a_call_at_an_own_address_on_a_dead_link() {
+    let ladder =
+        Ladder::configured(1, super::RESOURCES, |config| NodeConfig { floating: Vec::new(), ..config });
+    for node in [1, 2] {
+        ladder.set_service_link(node, false);
+        ladder.wait(Duration::from_secs(5));
+        ladder.set_service_link(node, true);
+        ladder.wait(Duration::from_secs(2));
+    }
+    let [pbx, carrier] = peers(&ladder);
+    let caller = pbx.to((node_sip(3), 5060)).calls(NUMBER);
+    carrier.answers(caller);
+    ladder.set_service_link(3, false);
+    caller.within(5).receives("INVITE");
 }

@@ -46,22 +46,23 @@ use tests::ladder::{Ladder, Peer};
 
 const NUMBER: &str = "+31301234567";
 
-/// A cluster with one trunk and two carriers, which are tried in order.
+/// One trunk and two carriers, which are tried in order.
+const RESOURCES: &str = "
+    [[trunk]]
+    name = 'pbx'
+    caller_ids = ['+14155551234']
+    access.networks = ['192.0.2.0/24']
+    [[gateway]]
+    name = 'first'
+    priority = 1
+    targets = ['sip:198.51.100.1:5060']
+    [[gateway]]
+    name = 'second'
+    priority = 2
+    targets = ['sip:198.51.100.2:5060']";
+
 fn cluster(seed: u64) -> Ladder {
-    let resources = "
-        [[trunk]]
-        name = 'pbx'
-        caller_ids = ['+14155551234']
-        access.networks = ['192.0.2.0/24']
-        [[gateway]]
-        name = 'first'
-        priority = 1
-        targets = ['sip:198.51.100.1:5060']
-        [[gateway]]
-        name = 'second'
-        priority = 2
-        targets = ['sip:198.51.100.2:5060']";
-    Ladder::new(seed, resources)
+    Ladder::new(seed, RESOURCES)
 }
 
 /// The PBX and the first carrier of that cluster. The ladder sees each OPTIONS in their dialogs.

@@ -134,6 +134,40 @@ fn t20_a_stopped_or_unplugged_holder_is_silent_before_another_speaks() {
     assert_recorded(&hosts, survivor, 20);
 }
 
+#[test]
+fn t20_a_home_leaves_a_link_that_passes_only_the_clusters_packets() {
+    let hosts = stage(lane::DETECT);
+    let home = hosts.home_of(3);
+    let calls = Calls::place(&hosts, home, Kind::Talk, 3);
+    // Long enough for the first probes to be answered.
+    calls.await_audio(150);
+    let chain = "type filter hook prerouting priority 0; iif eth0 meta l4proto udp th sport != 7000 drop;";
+    hosts.net.sh(Hosts::host(3), &format!("nft 'table ip dead {{ chain inbound {{ {chain} }}; }}'"));
+    wait::until("another node holds the home", || hosts.holder(1, home).is_some_and(|holder| holder != 3));
+    assert_eq!(hosts.metric(3, "banyan_health{of=\"reachability\"}").as_deref(), Some("2"));
+    calls.await_audio(25);
+    assert_ended(&[calls.finish()]);
+}
+
+#[test]
+fn t20_a_home_leaves_an_interface_without_a_link() {
+    let net = Net::build(&["host-1", "host-2", "host-3"]);
+    for node in 1..=3 {
+        net.sh(Hosts::host(node), "ip link add sip up type veth peer name cable; ip link set cable up");
+    }
+    let file = |hosts: &Hosts, node| hosts.node_file(node).replace("\"eth0\"", "\"sip\"");
+    let hosts = Hosts::start_on(net, lane::DETECT, file);
+    hosts.wait_even();
+    let home = hosts.home_of(3);
+    hosts.net.sh(Hosts::host(3), "ip link set cable down");
+    wait::until("another node holds the home", || hosts.holder(1, home).is_some_and(|holder| holder != 3));
+    assert_eq!(hosts.ask(3, "/readyz"), None);
+    assert_eq!(hosts.metric(3, "banyan_health{of=\"interface\"}").as_deref(), Some("2"));
+    hosts.net.sh(Hosts::host(3), "ip link set cable up");
+    hosts.wait_ready(3);
+    assert_ne!(hosts.holder(1, home), Some(3));
+}
+
 /// The behaviour of a call's two ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {

@@ -102,11 +102,11 @@ impl CertificateFile {
             }
             Usage::Sip => "renew it, then send SIGHUP",
             Usage::Acme => "`banyan get certificates` says why it is not renewed",
-            Usage::PeerCas => "add the CA's successor, then send SIGHUP",
-            Usage::StartCas => "add the CA's successor, then restart the node",
+            Usage::PeerCas => "add the CA's successor, remove the old one, then send SIGHUP",
+            Usage::StartCas => "add the CA's successor, remove the old one, then restart the node",
             Usage::Stir => "carriers can't verify calls with an expired one: publish its successor",
             Usage::Sink => "replace the file on each node",
-            Usage::SinkCas => "add the CA's successor to the file on each node",
+            Usage::SinkCas => "add the CA's successor on each node, and remove the old one",
         };
         let verb = if left_ms < 0 { "expired" } else { "expires" };
         let time = ends.to_rfc3339();

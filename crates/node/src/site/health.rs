@@ -131,9 +131,9 @@ impl Health {
         self.is_disconnected.load(Ordering::Relaxed)
     }
 
-    /// Whether the hold-down after a network failure is still running, or a link has never worked.
+    /// Whether the hold-down after a network failure is still running.
     pub(crate) fn is_held_down(&self, now: Instant) -> bool {
-        now < lock(&self.hold_down).until || self.is_unproven.load(Ordering::Relaxed)
+        now < lock(&self.hold_down).until
     }
 
     /// Whether every other live node has this fault of an interface too.

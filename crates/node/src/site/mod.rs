@@ -172,7 +172,8 @@ impl Site {
     pub(crate) fn report_impairment(&self) {
         let is_held_down = self.health.is_held_down(self.now())
             && !self.cluster.read(|state| state.needs_for_homes(self.cluster.node()));
-        self.cluster.cluster().set_exhausted(self.is_impaired() || is_held_down);
+        let is_unproven = self.health.is_unproven.load(std::sync::atomic::Ordering::Relaxed);
+        self.cluster.cluster().set_exhausted(self.is_impaired() || is_held_down || is_unproven);
     }
 
     /// Stops accepting calls, because another process runs as this node or the node has been removed.

@@ -150,6 +150,8 @@ struct Paths {
     by_address: BTreeMap<SocketAddr, Path>,
     /// Whether any probe was ever answered. If not, a firewall may drop them all.
     has_worked: bool,
+    /// Whether another node's link has been seen to work since the last reply. That node may have failed since.
+    has_witness: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -181,6 +183,7 @@ impl Paths {
         if let Some(path) = self.by_address.get_mut(&from) {
             *path = Path { unanswered: 0, has_worked: true };
             self.has_worked = true;
+            self.has_witness = false;
         }
     }
 
@@ -197,19 +200,23 @@ impl Paths {
             paths.insert(endpoint.at, Path { unanswered: path.unanswered.saturating_add(1), ..path });
         }
         self.by_address = paths;
-        let has_failed = self.by_address.values().all(|path| path.unanswered > UNANSWERED_MAX);
-        if neighbours.is_empty() || !has_failed {
+        if neighbours.is_empty() {
+            self.has_witness = false;
             return Verdict::Good;
         }
-        let mut has_witness =
-            neighbours.iter().any(|(_, endpoint, age)| endpoint.reaches && *age <= WITNESS_AGE_MAX);
+        if self.by_address.values().all(|path| path.unanswered > UNANSWERED_MAX) {
+            self.has_witness |=
+                neighbours.iter().any(|(_, endpoint, age)| endpoint.reaches && *age <= WITNESS_AGE_MAX);
+        } else if !self.has_witness {
+            return Verdict::Good;
+        }
         if planted("link-blamed-without-witness") {
-            has_witness = true;
+            self.has_witness = true;
         }
         if planted("dead-link-tolerated") {
-            has_witness = false;
+            self.has_witness = false;
         }
-        match (self.has_worked, has_witness) {
+        match (self.has_worked, self.has_witness) {
             (true, true) => Verdict::Dead,
             (true, false) => Verdict::Unclear,
             (false, true) => Verdict::Unproven,
@@ -228,7 +235,11 @@ impl Verdict {
             }
         };
         let message = format!("no other node answers UDP probes from {address}: {advice}");
-        let severity = if self == Verdict::Dead { Severity::StopsCalls } else { Severity::Note };
+        let severity = match self {
+            Verdict::Dead => Severity::StopsCalls,
+            Verdict::Unproven => Severity::Urgent,
+            Verdict::Good | Verdict::Unclear => Severity::Note,
+        };
         Some(Problem { aspect: Aspect::Reachability, severity, message })
     }
 }
@@ -277,10 +288,14 @@ mod tests {
         paths.answered(working.1.at);
         assert!(paths.reaches());
         assert!((0..6).all(|_| paths.next_round(&[&working]) == Verdict::Good));
-        assert_eq!(paths.next_round(&[&working]), Verdict::Dead);
         assert_eq!(paths.next_round(&[&failed]), Verdict::Unclear);
         assert_eq!(paths.next_round(&[&stale]), Verdict::Unclear);
         // A node that has just started has not been probed long enough.
         assert_eq!(paths.next_round(&[&working, &reported(3, true)]), Verdict::Good);
+        assert_eq!(paths.next_round(&[&working]), Verdict::Dead);
+        // Only a reply ends that.
+        assert_eq!(paths.next_round(&[&failed, &reported(3, true)]), Verdict::Dead);
+        paths.answered(failed.1.at);
+        assert_eq!(paths.next_round(&[&failed]), Verdict::Good);
     }
 }

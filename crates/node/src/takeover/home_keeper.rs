@@ -209,13 +209,15 @@ impl HomeKeeper {
     }
 
     /// Whether this node's own address may be released: no call begins or rings there, and every party accepts the
-    /// re-INVITE of an adopting node. Until then its calls are left to end by themselves, unless its link stays dead.
+    /// re-INVITE of an adopting node. Until then its calls are left to end by themselves, unless its link is dead.
     fn may_close(&self, home: HomeId) -> bool {
         let readiness = &self.site.readiness;
         let (cluster, now) = (&self.site.cluster, self.site.now());
-        let is_disconnected = self.site.health.is_disconnected();
-        let is_lossless = cluster.mobility(home).staying.is_empty();
-        let may_move = is_disconnected || (readiness.is_drained() || readiness.is_draining()) && is_lossless;
+        if self.site.health.is_disconnected() {
+            return true;
+        }
+        let may_move =
+            (readiness.is_drained() || readiness.is_draining()) && cluster.mobility(home).staying.is_empty();
         // A call in set-up without a record is about to get one, or was rejected and waits for its ACK.
         let mut since = lock(&self.moves.movable_since);
         *since = (may_move && cluster.may_send()).then(|| since.unwrap_or(now));
@@ -223,7 +225,7 @@ impl HomeKeeper {
         if planted("refusal-holds-the-home") {
             return may_move && self.calls.in_setup() == 0;
         }
-        may_move && (is_lossless && self.calls.in_setup() == 0 || has_waited)
+        may_move && (self.calls.in_setup() == 0 || has_waited)
     }
 
     /// Stops receiving at a home, waits for pending proposals to be applied, and sends the resulting messages.
