@@ -20,6 +20,8 @@ pub(super) struct Conditions {
     cluster: Vec<(u64, u64, Option<u64>, u64)>,
     /// When that changed.
     changes: Vec<Instant>,
+    /// When a leader first reported the calendar. Until then, calls are timed as in release 0.4.
+    calendar_since: Option<Instant>,
 }
 
 impl Conditions {
@@ -30,6 +32,7 @@ impl Conditions {
             fault_at: None,
             cluster: Vec::new(),
             changes: Vec::new(),
+            calendar_since: None,
         }
     }
 
@@ -39,6 +42,9 @@ impl Conditions {
         for id in members.up() {
             let Some(node) = members.handle(id).filter(|node| node.is_ready()) else { continue };
             let epochs = node.cluster().read(|state| {
+                if state.calendar().is_kept() {
+                    self.calendar_since.get_or_insert(now);
+                }
                 is_serving &=
                     state.homes().all(|(_, home)| home.floating().is_none() || home.holder.is_some());
                 state.homes().map(|(_, home)| home.epoch.0).sum()
@@ -69,9 +75,15 @@ impl Conditions {
             .any(|fault| kinds.contains(&fault.kind) && fault.from <= until && from <= end_of(fault))
     }
 
-    /// Whether a long outage explains that a transaction has timed out at this time.
-    pub fn explains_timeout(&self, at: Instant) -> bool {
-        self.faults.iter().any(|fault| fault.explains_timeout(at))
+    /// The end of the long outage that explains why a transaction has timed out at this time.
+    pub fn outage_of_timeout(&self, at: Instant) -> Option<Instant> {
+        self.faults.iter().find(|fault| fault.explains_timeout(at)).map(|fault| fault.until)
+    }
+
+    /// Whether a call that began at this time is timed by wall clocks, and one of those has been set.
+    pub fn is_timed_by_wrong_clock(&self, began: Instant) -> bool {
+        self.calendar_since.is_none_or(|since| began < since)
+            && self.faults.iter().any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong))
     }
 
     /// Whether nothing worse than the death of nodes happened in an interval, or shortly before it.

@@ -128,6 +128,11 @@ impl Operator {
         let is_deleted = next.method == "DELETE" && response.status == 404 && is_calm;
         if response.status >= 300 && !is_deleted {
             self.retry_at = now + SPREADS;
+            // This node may not have applied the change before.
+            let before = self.changes.iter().filter_map(|change| change.finished).max();
+            if response.status == 404 && before.is_some_and(|finished| now < finished + SPREADS) {
+                return None;
+            }
             return Some(format!("{} {} gets {} {}", next.method, next.path, response.status, response.body));
         }
         if let Some(secret) =

@@ -65,11 +65,13 @@ pub enum Exception {
     RefusedByRule,
     /// A transaction of a party timed out while all nodes were off.
     TimedOutInOutage,
+    /// The call began while a node ran release 0.4 or earlier, and a clock was set.
+    TimedByOlderRelease,
 }
 
 impl Exception {
     /// Every exception.
-    pub const ALL: [Exception; 31] = [
+    pub const ALL: [Exception; 32] = [
         Exception::HarmedMessage,
         Exception::ConnectionLost,
         Exception::CorruptedMessage,
@@ -101,6 +103,7 @@ impl Exception {
         Exception::FlowDialling,
         Exception::RefusedByRule,
         Exception::TimedOutInOutage,
+        Exception::TimedByOlderRelease,
     ];
 
     /// The name in reports and in the manual.
@@ -109,6 +112,7 @@ impl Exception {
             Exception::FlowDialling => "flow-dialling",
             Exception::RefusedByRule => "refused-by-rule",
             Exception::TimedOutInOutage => "timed-out-in-outage",
+            Exception::TimedByOlderRelease => "timed-by-older-release",
             Exception::HarmedMessage => "harmed-message",
             Exception::ConnectionLost => "connection-lost",
             Exception::CorruptedMessage => "corrupted-message",

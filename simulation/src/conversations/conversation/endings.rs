@@ -43,9 +43,10 @@ impl Conversation {
     }
 
     /// Records that a party's message never arrived, because all nodes were off for longer than it is repeated.
-    pub(super) fn note_timeouts(&self, cx: &Context<'_>) {
-        if self.legs.iter().filter_map(|leg| leg.phone.timed_out).any(|at| cx.conditions.explains_timeout(at))
-        {
+    pub(super) fn note_timeouts(&mut self, cx: &Context<'_>) {
+        let mut timeouts = self.legs.iter().filter_map(|leg| leg.phone.timed_out);
+        if let Some(end) = timeouts.find_map(|at| cx.conditions.outage_of_timeout(at)) {
+            self.outage_end = Some(end);
             cx.effects.time_out(self.call_number());
         }
     }
@@ -67,6 +68,8 @@ impl Conversation {
         }
         let description = format!("{} ends with {ending:?}", leg.role);
         let failure = match &ending {
+            // A flow that is left without a target names no rule, so its record must.
+            Ending::Refused(480, warning) if warning.contains("\"flow ") => Failure::silent(&description),
             Ending::Refused(status, warning) => Failure::refused(*status, warning, description),
             _ => Failure::silent(&description),
         };
@@ -187,7 +190,9 @@ impl Conversation {
     pub(super) fn may_be_back_in_flow(&self, cx: &Context<'_>) -> bool {
         self.route.as_ref().is_some_and(|route| {
             route.follows_flow
-                && (self.lost_message(cx).is_some() || !cx.restrictions(route.began).is_empty())
+                && (self.lost_message(cx).is_some()
+                    || !cx.restrictions(route.began).is_empty()
+                    || self.has(Feature::Placed) && cx.hosts.has(Feature::OneChannel))
         })
     }
 

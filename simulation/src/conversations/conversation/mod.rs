@@ -79,6 +79,8 @@ pub(super) struct Conversation {
     reached: Vec<usize>,
     /// When a transfer last took effect.
     transferred_at: Option<Instant>,
+    /// The end of a long outage in which a party has given up. Only then can the cluster learn of that.
+    outage_end: Option<Instant>,
     /// Whether one did while the recordings were paused.
     was_transferred_in_pause: bool,
     /// Whether the API has taken the caller from a flow.
@@ -123,6 +125,7 @@ impl Conversation {
             transfer: None,
             reached: Vec::new(),
             transferred_at: None,
+            outage_end: None,
             was_transferred_in_pause: false,
             is_redirected_by_order: false,
             probe_at: Instant::ZERO,

@@ -49,7 +49,8 @@ pub(in crate::conversations) fn judge_records(
     let context = conversation.circumstances(cx);
     let legs: Vec<CarrierLeg> =
         conversation.legs.iter().filter_map(|leg| carrier_leg(conversation, cx, leg)).collect();
-    judge_prices(&legs, &records, &context, &mut conversation.verdict);
+    let is_mistimed = cx.conditions.is_timed_by_wrong_clock(conversation.began);
+    judge_prices(&legs, &records, is_mistimed, &context, &mut conversation.verdict);
     judge_links(conversation, &records, &context);
     restrictions::judge_silent_failures(conversation, &records);
     for record in records.iter().filter(|record| millionths(&record["amount"]) != 0) {

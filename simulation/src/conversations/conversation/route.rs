@@ -153,8 +153,9 @@ pub(in crate::conversations) fn may_use_channel(conversation: &Conversation, now
         Phase::Ending(_) => true,
         // The cluster may learn of the end only when a transaction times out.
         Phase::Over(at) => {
-            now.since(at)
-                < Duration::from_secs(if conversation.verdict.disturbed_at >= Some(at) { 40 } else { 1 })
+            let is_disturbed = conversation.verdict.disturbed_at >= Some(at);
+            now < at.max(conversation.outage_end.unwrap_or(at))
+                + Duration::from_secs(if is_disturbed { 40 } else { 1 })
         }
     }
 }

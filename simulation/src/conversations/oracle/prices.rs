@@ -76,8 +76,14 @@ impl CarrierLeg {
     }
 }
 
-/// Compares the records of a conversation with its carriers' legs.
-pub(crate) fn judge_prices(legs: &[CarrierLeg], records: &[&Value], context: &str, verdict: &mut Verdict) {
+/// Compares the records of a conversation with its carriers' legs. `is_mistimed`: an older release timed it by wrong clocks.
+pub(crate) fn judge_prices(
+    legs: &[CarrierLeg],
+    records: &[&Value],
+    is_mistimed: bool,
+    context: &str,
+    verdict: &mut Verdict,
+) {
     let read = |record: &&Value| {
         (
             millionths(&record["amount"]).unsigned_abs(),
@@ -86,6 +92,10 @@ pub(crate) fn judge_prices(legs: &[CarrierLeg], records: &[&Value], context: &st
     };
     let charges: Vec<(u64, Duration)> = records.iter().map(read).filter(|(amount, _)| *amount > 0).collect();
     if pair_up(legs, &charges, Durations::All) {
+        return;
+    }
+    if is_mistimed && pair_up(legs, &charges, Durations::None) {
+        verdict.exceptions.insert(Exception::TimedByOlderRelease);
         return;
     }
     let run = verdict.now.since(machine::Instant::ZERO);
@@ -160,7 +170,7 @@ mod tests {
         let records: Vec<Value> =
             records.iter().map(|(amount, ms)| json!({ "amount": amount, "duration_ms": ms })).collect();
         let mut verdict = Verdict { now: machine::Instant::ZERO + time * 10, ..Verdict::default() };
-        judge_prices(&[leg], &records.iter().collect::<Vec<_>>(), "", &mut verdict);
+        judge_prices(&[leg], &records.iter().collect::<Vec<_>>(), false, "", &mut verdict);
         verdict.violations.iter().filter_map(|(_, _, found)| found.split(':').next()).collect()
     }
 

@@ -293,6 +293,9 @@ impl Dialer {
         let chosen = self.target().expect("a granted target is in the plan");
         if number > 0 && cx.settings(Side::Egress).is_none() {
             // Its trunk or gateway has been deleted since the plan was made.
+            if self.hunt.is_some() && usize::from(target) + 1 == self.admit.plan.targets.len() {
+                cx.note(CdrEvent::FlowWithoutTarget);
+            }
             return Some(Dialled::Failed(503));
         }
         // The first attempt has just been screened. A later one may have been planned minutes ago.
