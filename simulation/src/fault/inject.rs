@@ -247,7 +247,7 @@ impl<'a> Site<'a> {
         self.works.push(Box::pin(async move { Done::Started { node, life, outcome: starting.await } }));
     }
 
-    fn kill(&mut self, kind: Kind, node: u64) -> bool {
+    pub(super) fn kill(&mut self, kind: Kind, node: u64) -> bool {
         let torn = |members: &Members| members.disk(node).map_or(0, |disk| disk.counts().torn);
         let before = torn(self.members);
         if !self.members.kill(self.world, node) {
@@ -317,12 +317,7 @@ impl<'a> Site<'a> {
                 self.met_all(place, fault.kind, all);
             }
             Kind::LongOutage => self.switch_off(place),
-            Kind::DeadLink => {
-                for node in &victims {
-                    self.world.wire.set_service_link(*node, false);
-                }
-                self.met.insert(place, victims);
-            }
+            Kind::DeadLink => self.break_service_links(place, victims),
             Kind::Restart => victims.into_iter().for_each(|node| self.end_in_order(node, Kind::Restart)),
             Kind::ShortPause | Kind::LongPause => self.halt(place, victims),
             Kind::ClockDrift => self.world.effects.count(fault.kind),
@@ -451,11 +446,7 @@ impl<'a> Site<'a> {
                 met.into_iter().for_each(|node| self.start(node));
             }
             Kind::LongOutage => self.switch_on(&met),
-            Kind::DeadLink => {
-                for node in met {
-                    self.world.wire.set_service_link(node, true);
-                }
-            }
+            Kind::DeadLink => self.restore_service_links(&met),
             Kind::ShortPause | Kind::LongPause => self.go_on(fault.kind, met, before.unwrap_or_default()),
             Kind::SlowDisk | Kind::DiskFull => self.mend_disk(fault, met, before.unwrap_or_default()),
             Kind::DrainAndResume => {
@@ -492,26 +483,6 @@ impl<'a> Site<'a> {
     pub(super) fn met_all(&mut self, place: usize, kind: Kind, nodes: Vec<u64>) {
         let met: Vec<u64> = nodes.into_iter().filter(|node| self.kill(kind, *node)).collect();
         self.met.insert(place, met);
-    }
-
-    /// Kills all nodes, and keeps anything from starting them.
-    fn switch_off(&mut self, place: usize) {
-        let mut held = Vec::new();
-        for node in self.members.ids() {
-            self.kill(Kind::LongOutage, node);
-            if !self.members.is_held(node) {
-                self.members.hold(node, true);
-                held.push(node);
-            }
-        }
-        self.met.insert(place, held);
-    }
-
-    fn switch_on(&mut self, nodes: &[u64]) {
-        for node in nodes {
-            self.members.hold(*node, false);
-            self.start(*node);
-        }
     }
 
     pub(super) fn end_in_order(&mut self, node: u64, kind: Kind) {

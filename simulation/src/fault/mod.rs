@@ -8,6 +8,7 @@ mod mistakes;
 mod operator;
 mod schedule;
 mod shards;
+mod sites;
 
 use std::fmt;
 

@@ -214,7 +214,9 @@ impl Site<'_> {
             }
             return self.take_another_id();
         }
-        if step == Some(Step::Wrong) && self.world.clock.now() >= plan::CALM && !self.is_half_removed() {
+        // Only a running node can tell what the order has done.
+        let is_over = self.world.clock.now() >= plan::CALM && !self.members.alive().is_empty();
+        if step == Some(Step::Wrong) && is_over && !self.is_half_removed() {
             self.see_what_was_removed(false);
             return self.done_with();
         }

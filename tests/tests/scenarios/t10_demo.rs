@@ -64,9 +64,10 @@ mod timed {
         let figures = demo(&["--calls", "20", "--rate", "10", "--seconds", "8"]);
         assert_eq!(figures.get("nodes").and_then(Value::as_u64), Some(3), "{figures}");
         assert_eq!(figures.pointer("/killed/calls").and_then(Value::as_u64), Some(20), "{figures}");
-        // The kill had an effect: the home was silent until its holder was declared dead.
+        // The kill had an effect, and the guard's notice came before the second of silence that makes a node dead.
         let gap = figures.get("longest_gap_ms").and_then(Value::as_f64);
-        assert!(gap.is_some_and(|gap| gap > 100.0), "{figures}");
+        assert!(gap.is_some_and(|gap| gap > 20.0 && gap < 1_000.0), "{figures}");
+        assert!(figures["packets_lost"].as_u64() > Some(0), "{figures}");
     }
 
     /// Control for the test above: with a single node, the demo kills none.

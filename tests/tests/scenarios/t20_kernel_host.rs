@@ -100,7 +100,7 @@ fn t20_a_forced_kernel_path_bypasses_nat_with_a_warning() {
     node.apply(&NumberedCalls::resources(&node.net, ""));
     let mut calls = node.offloaded(1);
     expect_forwarding(&node, &mut calls, 2);
-    assert!(log(&node).contains("the kernel forwards it nevertheless"));
+    assert!(log(&node).contains("the kernel forwards it because media.kernel is"));
 }
 
 #[test]

@@ -24,6 +24,8 @@ struct Chain {
     carrier: Node,
     node: Node,
     pages: Pages,
+    /// The number of requests by which the carrier has checked the expiry of its own certificate.
+    own_requests: usize,
     office: UdpSocket,
     pbx: UdpSocket,
 }
@@ -53,7 +55,15 @@ impl Chain {
         node.apply(&of_node(&node, &carrier, at));
         let (office, pbx) = (bind(caller(&carrier)), bind(callee(&node)));
         wait::until("the key is there", || carrier.log().contains("calls to carriers are signed"));
-        Chain { carrier, node, pages, office, pbx }
+        wait::until("the carrier has asked for its certificate", || {
+            !pages.asked().is_empty() || carrier.log().contains("can't be fetched to check its expiry")
+        });
+        Chain { carrier, node, own_requests: pages.asked().len(), pages, office, pbx }
+    }
+
+    /// The paths that the node has requested.
+    fn asked(&self) -> Vec<String> {
+        self.pages.asked().split_off(self.own_requests)
     }
 
     /// A call through both nodes, which the PBX refuses: the INVITE that it got.
@@ -206,7 +216,7 @@ fn t30_a_caller_can_not_send_the_node_to_a_private_address() {
     let chain = Chain::with_scheme("https", "/signer.pem", |_| String::new());
     let invite = chain.call(OWN, UNNAMED, "one");
     assert!(line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"), "{invite}");
-    assert!(chain.pages.asked().is_empty());
+    assert!(chain.asked().is_empty());
     let record = record(&chain.node, 0);
     assert!(record.0["warnings"][0].as_str().is_some_and(|it| it.contains("private address")), "{record:?}");
 }
@@ -237,7 +247,7 @@ mod timed {
         let invite = chain.call(FOREIGN, UNNAMED, "two");
         assert!(line(&invite, "From:").starts_with(&format!("From: <sip:{FOREIGN}@")), "{invite}");
         assert_eq!(record(&chain.node, 1).text("attestation"), "B");
-        let mut asked = chain.pages.asked();
+        let mut asked = chain.asked();
         asked.sort_unstable();
         assert_eq!(asked, ["/names/%2B12065550100", "/signer.pem"], "each once");
 
@@ -280,7 +290,7 @@ mod timed {
             let invite = chain.call(OWN, UNNAMED, "one");
             assert!(asked.elapsed() < Duration::from_secs(4), "{:?}", asked.elapsed());
             assert!(line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"), "{invite}");
-            assert_eq!(chain.pages.asked(), [page]);
+            assert_eq!(chain.asked(), [page]);
             let record = record(&chain.node, 0);
             let warning = record.0["warnings"][0].as_str().unwrap_or_default().to_owned();
             assert!(

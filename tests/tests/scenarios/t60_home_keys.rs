@@ -131,9 +131,11 @@ fn t60_nodes_know_each_other_by_certificates() {
     trio.node_mut(4).wait_ready();
     trio.spread();
     let held = (1..=3).find(|home| trio.holder(trio.node(1), *home) == Some(3)).expect("it holds one");
-    let killed = wait::now();
-    trio.node_mut(3).kill();
+    // The guard would report a kill at once.
+    let stopped = wait::now();
+    trio.node(3).process().expect("it runs").signal(rustix::process::Signal::STOP);
     wait::until("another has its home", || trio.holder(trio.node(1), held) != Some(3));
-    assert!(killed.elapsed() > Duration::from_secs(5), "it was held dead after {:?}", killed.elapsed());
+    assert!(stopped.elapsed() > Duration::from_secs(5), "it was held dead after {:?}", stopped.elapsed());
+    trio.node_mut(3).kill();
     trio.assert_no_panic();
 }

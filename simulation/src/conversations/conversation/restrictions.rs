@@ -22,6 +22,8 @@ pub(super) enum Restriction {
     BlockedFailover,
     /// The trunk and its numbers are deleted.
     Deletion,
+    /// A trunk that is applied again has lost the registrations of its devices.
+    Unregistered,
     /// The tenant has reached its spending cap.
     Cap,
     /// The trunk has no free channel.
@@ -75,6 +77,7 @@ impl Restriction {
                 (&[409], "nothing identifies the caller"),
                 (&[403, 409], "has been deleted"),
             ],
+            Restriction::Unregistered => &[(&[409, 480], "delivery: no target")],
             Restriction::Cap => &[(&[402], "tenant.cap_per_day:"), (&[480], "can't be forwarded")],
             Restriction::Channel => &[(&[486, 503], "limits.concurrent:")],
             Restriction::Pause => &[(&[403, 409], "pause or resume")],
@@ -126,6 +129,7 @@ impl Context<'_> {
             ),
             (Restriction::Block, has_applied(&[Feature::Block])),
             (Restriction::Deletion, has_applied(&[Feature::Delete])),
+            (Restriction::Unregistered, self.hosts.is_registered() && has_applied(&[Feature::Delete])),
             (Restriction::Cap, self.is_near_cap),
             (Restriction::Channel, self.channel_taken >= Some(since)),
         ];
