@@ -14,7 +14,7 @@ use machine::{Instant, Rng};
 use node::{NodeHandle, StartError};
 
 use super::operator::OperatorTask;
-use super::{Fault, Kind, Who, shards};
+use super::{Fault, Kind, Who, shards, sites};
 use crate::backup::Backup;
 use crate::conversations::Conversations;
 use crate::disk::MemDisk;
@@ -316,8 +316,8 @@ impl<'a> Site<'a> {
                 let all = self.members.ids();
                 self.met_all(place, fault.kind, all);
             }
-            Kind::LongOutage => self.switch_off(place),
-            Kind::DeadLink => self.break_service_links(place, victims),
+            Kind::LongOutage => sites::switch_off(self, place),
+            Kind::DeadLink => sites::break_service_links(self, place, victims),
             Kind::Restart => victims.into_iter().for_each(|node| self.end_in_order(node, Kind::Restart)),
             Kind::ShortPause | Kind::LongPause => self.halt(place, victims),
             Kind::ClockDrift => self.world.effects.count(fault.kind),
@@ -445,8 +445,8 @@ impl<'a> Site<'a> {
             | Kind::ShardCrashAtInvite => {
                 met.into_iter().for_each(|node| self.start(node));
             }
-            Kind::LongOutage => self.switch_on(&met),
-            Kind::DeadLink => self.restore_service_links(&met),
+            Kind::LongOutage => sites::switch_on(self, &met),
+            Kind::DeadLink => sites::restore_service_links(self, &met),
             Kind::ShortPause | Kind::LongPause => self.go_on(fault.kind, met, before.unwrap_or_default()),
             Kind::SlowDisk | Kind::DiskFull => self.mend_disk(fault, met, before.unwrap_or_default()),
             Kind::DrainAndResume => {

@@ -3,37 +3,35 @@
 use super::Kind;
 use super::inject::Site;
 
-impl Site<'_> {
-    pub(super) fn break_service_links(&mut self, place: usize, nodes: Vec<u64>) {
-        for node in &nodes {
-            self.world.wire.set_service_link(*node, false);
-        }
-        self.met.insert(place, nodes);
+pub(super) fn break_service_links(site: &mut Site<'_>, place: usize, nodes: Vec<u64>) {
+    for node in &nodes {
+        site.world.wire.set_service_link(*node, false);
     }
+    site.met.insert(place, nodes);
+}
 
-    pub(super) fn restore_service_links(&self, nodes: &[u64]) {
-        for node in nodes {
-            self.world.wire.set_service_link(*node, true);
+pub(super) fn restore_service_links(site: &Site<'_>, nodes: &[u64]) {
+    for node in nodes {
+        site.world.wire.set_service_link(*node, true);
+    }
+}
+
+/// Kills all nodes, and keeps anything from starting them.
+pub(super) fn switch_off(site: &mut Site<'_>, place: usize) {
+    let mut held = Vec::new();
+    for node in site.members.ids() {
+        site.kill(Kind::LongOutage, node);
+        if !site.members.is_held(node) {
+            site.members.hold(node, true);
+            held.push(node);
         }
     }
+    site.met.insert(place, held);
+}
 
-    /// Kills all nodes, and keeps anything from starting them.
-    pub(super) fn switch_off(&mut self, place: usize) {
-        let mut held = Vec::new();
-        for node in self.members.ids() {
-            self.kill(Kind::LongOutage, node);
-            if !self.members.is_held(node) {
-                self.members.hold(node, true);
-                held.push(node);
-            }
-        }
-        self.met.insert(place, held);
-    }
-
-    pub(super) fn switch_on(&mut self, nodes: &[u64]) {
-        for node in nodes {
-            self.members.hold(*node, false);
-            self.start(*node);
-        }
+pub(super) fn switch_on(site: &mut Site<'_>, nodes: &[u64]) {
+    for node in nodes {
+        site.members.hold(*node, false);
+        site.start(*node);
     }
 }
