@@ -17,12 +17,6 @@ pub(crate) struct DeadLinks {
     waiting: Vec<Segment>,
 }
 
-impl DeadLinks {
-    pub(crate) fn is_any_dead(&self) -> bool {
-        !self.since.is_empty()
-    }
-}
-
 impl Wire {
     /// Sets whether the network of SIP and media passes a node's packets.
     pub fn set_service_link(&self, node: u64, passes: bool) {
@@ -42,6 +36,10 @@ impl Wire {
     /// Since when the link of a node is dead.
     pub(crate) fn dead_since(&self, node: u64) -> Option<Instant> {
         lock(&self.dead_links).since.get(&node).copied()
+    }
+
+    pub(crate) fn has_any_dead_link(&self) -> bool {
+        !lock(&self.dead_links).since.is_empty()
     }
 
     pub(crate) fn has_dead_link(&self, node: u64) -> bool {

@@ -135,7 +135,7 @@ pub const ALL: &[KnownFailure] = &[
         invariant: "panics",
         texts: &["follower log reversion is not allowed"],
         circumstances: &[],
-        faults: &[],
+        faults: &[Kind::CopyRestored],
     },
 ];
 

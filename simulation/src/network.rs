@@ -407,7 +407,7 @@ impl Wire {
 
     /// Whether the sender of a datagram, or the machine that has its destination, has a dead link.
     fn crosses_dead_link(&self, life: &Life, to: SocketAddr) -> bool {
-        if !lock(&self.dead_links).is_any_dead() {
+        if !self.has_any_dead_link() {
             return false;
         }
         let receiver = heard(&lock(&self.state).sockets, to, &self.guards);

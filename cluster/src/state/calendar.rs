@@ -185,9 +185,14 @@ impl Calendar {
                 self.outages.push_back(Outage { after: self.settled_until, length_ms: lost_ms });
             }
             self.lost_ms = self.lost_ms.saturating_add(lost_ms);
-            self.unmeasured = None;
-            misdated.calls = std::mem::take(&mut self.counted);
-        } else if self.unmeasured.is_none() {
+            misdated.calls = self.counted.clone();
+            if self.is_settled(report.term) {
+                self.unmeasured = None;
+            } else if let Some(earlier) = &mut self.unmeasured {
+                earlier.offset_before_ms = earlier.offset_before_ms.saturating_add_unsigned(lost_ms);
+            }
+        }
+        if self.unmeasured.is_none() {
             self.counted.clear();
         }
         self.term = Some(report.term);
@@ -316,13 +321,14 @@ mod tests {
         report(&mut calendar, 1, 0, 0, 1_000);
         report(&mut calendar, 2, -365 * DAY_MS, 0, 2_000);
         calendar.note_call(2, &name());
-        assert_eq!(report(&mut calendar, 2, 2 * DAY_MS, 0, 20_000).calls, [(name(), 1)].into());
-        report(&mut calendar, 2, 5 * DAY_MS, 0, 30_000);
+        report(&mut calendar, 3, -365 * DAY_MS + 500, 500, 3_000);
+        assert_eq!(report(&mut calendar, 3, 2 * DAY_MS, 0, 20_000).calls, [(name(), 1)].into());
+        report(&mut calendar, 3, 5 * DAY_MS, 0, 30_000);
         assert_eq!(calendar.with_outages(ClusterTime(0)), ClusterTime(2 * DAY_MS.unsigned_abs()));
 
-        report(&mut calendar, 3, 0, 0, 40_000);
-        calendar.advance(3, ClusterTime(3_700_000));
-        report(&mut calendar, 3, 9 * DAY_MS, 0, 3_700_000);
+        report(&mut calendar, 4, 0, 0, 40_000);
+        calendar.advance(4, ClusterTime(3_700_000));
+        report(&mut calendar, 4, 9 * DAY_MS, 0, 3_700_000);
         assert_eq!(calendar.with_outages(ClusterTime(0)), ClusterTime(2 * DAY_MS.unsigned_abs()));
     }
 

@@ -116,35 +116,30 @@ impl State {
         homes.find(|(_, home)| home.holder == Some(node) && home.is_fixed_of(node)).map(|(id, _)| *id)
     }
 
-    /// Whether a node must end its hold-down: no other could adopt calls, it has a floating home that it would lose, or the
-    /// holder of one is leaving and has no other taker.
+    /// The first node that can take homes and adopt calls.
+    pub fn first_able_node(&self) -> Option<NodeId> {
+        let mut nodes = self.roster.nodes().iter();
+        nodes.find(|(_, node)| node.alive && !node.exhausted && node.drained.is_none()).map(|(id, _)| *id)
+    }
+
+    /// Whether a node's hold-down would move a floating home away from it, or leave one without a taker.
     pub fn needs_for_homes(&self, node: NodeId) -> bool {
-        let mut able = self
-            .roster
-            .nodes()
-            .iter()
-            .filter(|(_, other)| other.alive && !other.exhausted && other.drained.is_none());
-        // If several have ended it at once, only the first stays so.
-        let is_last_resort = able.next().is_none_or(|(first, _)| *first == node);
-        is_last_resort
-            || self.roster.homes().iter().any(|(id, home)| {
-                let Some(holder) = home.floating().and(home.holder) else { return false };
-                if holder == node {
-                    return self
-                        .roster
-                        .nodes()
-                        .keys()
-                        .any(|other| *other != node && self.can_hold(*other, *id));
-                }
+        self.roster.homes().iter().any(|(id, home)| match home.floating().and(home.holder) {
+            Some(holder) if holder == node => {
+                self.roster.nodes().keys().any(|other| *other != node && self.can_hold(*other, *id))
+            }
+            Some(holder) => {
                 let is_leaving = self
                     .roster
                     .nodes()
                     .get(&holder)
                     .is_some_and(|holder| holder.exhausted || holder.drained.is_some());
-                is_leaving
-                    && self.can_hold(node, *id)
-                    && self.taker(*id, Place::Yielded).is_none_or(|taker| taker == node)
-            })
+                let is_only_taker = self.can_hold(node, *id)
+                    && self.taker(*id, Place::Yielded).is_none_or(|taker| taker == node);
+                is_leaving && is_only_taker
+            }
+            None => false,
+        })
     }
 
     /// The pending moves of floating homes, if nothing else changes. Nodes yield in any order, so among equals another

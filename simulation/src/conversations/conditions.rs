@@ -20,7 +20,7 @@ pub(super) struct Conditions {
     cluster: Vec<(u64, u64, Option<u64>, u64)>,
     /// When that changed.
     changes: Vec<Instant>,
-    /// When a leader first reported the calendar. Until then, calls are timed as in release 0.4.
+    /// When a leader of this release must have reported the calendar. Until then, calls are timed as in release 0.4.
     calendar_since: Option<Instant>,
 }
 
@@ -42,8 +42,8 @@ impl Conditions {
         for id in members.up() {
             let Some(node) = members.handle(id).filter(|node| node.is_ready()) else { continue };
             let epochs = node.cluster().read(|state| {
-                if state.calendar().is_kept() {
-                    self.calendar_since.get_or_insert(now);
+                if state.version().keeps_calendar() {
+                    self.calendar_since.get_or_insert(now + RECOVERY);
                 }
                 is_serving &=
                     state.homes().all(|(_, home)| home.floating().is_none() || home.holder.is_some());

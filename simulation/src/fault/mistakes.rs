@@ -118,6 +118,7 @@ impl Site<'_> {
             self.errand = None;
         }
         if self.is_about(node, Step::Verdict) {
+            self.world.effects.count(Kind::CopyRestored);
             self.errand = None;
         }
     }

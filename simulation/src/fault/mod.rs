@@ -365,8 +365,8 @@ impl Fault {
     }
 }
 
-/// The nodes need a moment to start, and the last retransmission precedes a timeout by up to 16 s (RFC 3261 §17.1.1.2).
-const LAST_RETRANSMISSION: std::time::Duration = std::time::Duration::from_secs(20);
+/// The last retransmission precedes a timeout by up to T2 (RFC 3261 §17.1.2.2), and the nodes need as long to serve again.
+const LAST_RETRANSMISSION: std::time::Duration = std::time::Duration::from_secs(8);
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -16,8 +16,8 @@ use crate::plan::Plan;
 pub(super) struct LeavesDeadLink {
     wire: Arc<Wire>,
     /// The faults that may keep nodes from finding a dead link, or from taking its homes.
-    hindrances: Vec<Fault>,
-    /// When each node last had a dead link.
+    other_faults: Vec<Fault>,
+    /// For each node that has had a dead link, when any link was last dead.
     dead_at: BTreeMap<u64, Instant>,
     /// When each node last lacked its lease, or two other ready nodes with working links.
     unsupported_at: BTreeMap<u64, Instant>,
@@ -28,31 +28,31 @@ impl LeavesDeadLink {
     pub(super) fn new(plan: &Plan, wire: Arc<Wire>) -> Option<LeavesDeadLink> {
         let is_dead_link = |fault: &Fault| fault.kind == Kind::DeadLink;
         // The kinds before `Isolation` affect only the packets of calls.
-        let is_hindrance = |fault: &&Fault| fault.kind >= Kind::Isolation && !is_dead_link(fault);
+        let is_other = |fault: &&Fault| fault.kind >= Kind::Isolation && !is_dead_link(fault);
         plan.faults.iter().any(is_dead_link).then(|| LeavesDeadLink {
             wire,
-            hindrances: plan.faults.iter().filter(is_hindrance).copied().collect(),
+            other_faults: plan.faults.iter().filter(is_other).copied().collect(),
             dead_at: BTreeMap::new(),
             unsupported_at: BTreeMap::new(),
             next: Instant::ZERO,
         })
     }
 
-    fn stays(&mut self, view: &View<'_>, node: &NodeHandle) -> Option<String> {
+    fn keeps_home(&mut self, view: &View<'_>, node: &NodeHandle) -> Option<String> {
         let id = node.cluster().node();
-        let is_well = |other: &&NodeHandle| {
+        let can_take_homes = |other: &&NodeHandle| {
             let other_id = other.cluster().node();
             other_id != id && other.is_ready() && !self.wire.has_dead_link(other_id.0)
         };
         let unsupported_at = self.unsupported_at.entry(id.0).or_insert(view.at);
-        if view.nodes.iter().filter(is_well).count() < 2 || !node.cluster().may_send() {
+        if view.nodes.iter().filter(can_take_homes).count() < 2 || !node.cluster().may_send() {
             *unsupported_at = view.at;
         }
         let since = self.wire.dead_since(id.0)?;
-        let is_hindered = |fault: &Fault| fault.from <= view.at && since <= fault.until + SETTLES;
+        let overlaps = |fault: &Fault| fault.from <= view.at && since <= fault.until + SETTLES;
         if view.at.since(since) < LEAVES_WITHIN
             || since < *unsupported_at + SETTLES
-            || self.hindrances.iter().any(is_hindered)
+            || self.other_faults.iter().any(overlaps)
         {
             return None;
         }
@@ -64,13 +64,19 @@ impl LeavesDeadLink {
 
     fn blames_wrongly(&mut self, at: Instant, node: &NodeHandle) -> Option<String> {
         let id = node.cluster().node();
-        if self.wire.has_dead_link(id.0) {
+        if self.wire.has_dead_link(id.0) || self.wire.has_any_dead_link() && self.dead_at.contains_key(&id.0)
+        {
             self.dead_at.insert(id.0, at);
         }
         let problems = node.problems().remove(&id)?;
         let blames =
             problems.iter().any(|problem| problem.aspect == Aspect::Reachability && problem.stops_calls());
-        (blames && !self.dead_at.contains_key(&id.0)).then(|| format!("node {id} blames its working link"))
+        // Only a reply ends the verdict, and another fault may delay that.
+        let may_still_blame = self.dead_at.get(&id.0).is_some_and(|dead_at| {
+            let delays = |fault: &Fault| fault.from <= at && at <= fault.until + SETTLES * 3;
+            at <= *dead_at + SETTLES || self.other_faults.iter().any(delays)
+        });
+        (blames && !may_still_blame).then(|| format!("node {id} blames its working link"))
     }
 }
 
@@ -86,7 +92,7 @@ impl Invariant for LeavesDeadLink {
         self.next = view.at + EVERY;
         let mut found = None;
         for node in view.nodes {
-            found = found.or(self.stays(view, node)).or(self.blames_wrongly(view.at, node));
+            found = found.or(self.keeps_home(view, node)).or(self.blames_wrongly(view.at, node));
         }
         found
     }

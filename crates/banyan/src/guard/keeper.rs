@@ -32,7 +32,7 @@ pub(crate) enum Place {
 pub(crate) struct Keeper {
     places: BTreeMap<IpAddr, Place>,
     runners: BTreeMap<IpAddr, Arc<Runner>>,
-    /// Whether a guard tells the other nodes of this process's end, even if it has no address to keep.
+    /// Whether a guard sends death notices, even if it has no address to keep.
     sends_notices: bool,
     clock: Arc<SystemClock>,
     state: Arc<Mutex<State>>,
@@ -100,7 +100,7 @@ impl Keeper {
         !self.places.is_empty()
     }
 
-    /// Starts a guard if there is none and the last start was not just now. Returns whether it tried.
+    /// Starts a guard if there is none, at most once in `SPAWN_AGAIN`. Returns whether it tried.
     fn respawn(&self) -> bool {
         let now = self.clock.now();
         let mut state = self.lock();

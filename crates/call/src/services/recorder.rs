@@ -219,7 +219,8 @@ impl Recorder {
                     .is_none_or(|it| it.told == offer.digest(cx, &self.leg, it.flow));
                 let changes = !is_told && calm_at.is_none();
                 if changes || now >= *probe_at {
-                    self.leg.cseq += 1 + u32::from(std::mem::take(&mut self.is_inherited));
+                    self.leg.cseq += if self.is_inherited { 2 } else { 1 };
+                    self.is_inherited = false;
                     self.leg.version += u32::from(changes);
                     // Until the response, a successor can't know what the recorder has been told.
                     self.leg.session.iter_mut().filter(|_| changes).for_each(|it| it.told = 0);

@@ -5,6 +5,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use call::NodeId;
 use machine::Instant;
 use tokio::sync::Notify;
 
@@ -93,6 +94,8 @@ pub(crate) struct Health {
     /// Notified when that becomes true.
     pub(crate) disconnected: Notify,
     hold_down: Mutex<HoldDown>,
+    /// Whether this node ignores its hold-down, because no other node could adopt calls.
+    is_last_resort: AtomicBool,
     /// Whether an address has not reached any node since the start, although the others reach each other.
     pub(crate) is_unproven: AtomicBool,
     /// The faults of interfaces of each other live node.
@@ -136,6 +139,19 @@ impl Health {
         now < lock(&self.hold_down).until
     }
 
+    /// Whether this node must ignore its hold-down. If several begin to do so at once, only the first goes on.
+    pub(crate) fn update_last_resort(&self, node: NodeId, first_able: Option<NodeId>) -> bool {
+        let was_last_resort = self.is_last_resort.load(Ordering::Relaxed);
+        let is_last_resort = first_able.is_none_or(|first| first == node && was_last_resort);
+        self.is_last_resort.store(is_last_resort, Ordering::Relaxed);
+        is_last_resort
+    }
+
+    /// The time since a network has failed.
+    pub(crate) fn disconnected_for(&self, now: Instant) -> Option<Duration> {
+        lock(&self.hold_down).failing_since.map(|since| now.since(since))
+    }
+
     /// Whether every other live node has this fault of an interface too.
     pub(crate) fn is_everywhere(&self, fault: &str) -> bool {
         lock(&self.faults_elsewhere).iter().all(|faults| faults.contains(fault))
@@ -158,21 +174,22 @@ fn log(aspect: Aspect, problems: &[Problem]) {
 /// The time after a failure in which a node takes no homes. It doubles with each failure that follows soon.
 #[derive(Debug, Default)]
 struct HoldDown {
-    is_failing: bool,
+    failing_since: Option<Instant>,
     length: Duration,
     until: Instant,
 }
 
 impl HoldDown {
     fn update(&mut self, now: Instant, is_failing: bool) {
-        if is_failing && !self.is_failing {
+        let was_failing = self.failing_since.is_some();
+        if is_failing && !was_failing {
             let doubled = if now < self.until + STABLE { self.length * 2 } else { Duration::ZERO };
             self.length = doubled.clamp(HOLD_DOWN_MIN, HOLD_DOWN_MAX);
         }
-        if is_failing || self.is_failing {
+        if is_failing || was_failing {
             self.until = now + self.length;
         }
-        self.is_failing = is_failing;
+        self.failing_since = is_failing.then(|| self.failing_since.unwrap_or(now));
     }
 }
 

@@ -170,8 +170,11 @@ impl Site {
 
     /// Tells the cluster whether this node's floating homes should go to other nodes.
     pub(crate) fn report_impairment(&self) {
-        let is_held_down = self.health.is_held_down(self.now())
-            && !self.cluster.read(|state| state.needs_for_homes(self.cluster.node()));
+        let node = self.cluster.node();
+        let (first_able, is_needed) =
+            self.cluster.read(|state| (state.first_able_node(), state.needs_for_homes(node)));
+        let is_last_resort = self.health.update_last_resort(node, first_able);
+        let is_held_down = self.health.is_held_down(self.now()) && !is_needed && !is_last_resort;
         let is_unproven = self.health.is_unproven.load(std::sync::atomic::Ordering::Relaxed);
         self.cluster.cluster().set_exhausted(self.is_impaired() || is_held_down || is_unproven);
     }

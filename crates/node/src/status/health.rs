@@ -77,12 +77,26 @@ impl HealthReports {
 
     /// Tells this node's health which faults of interfaces the other nodes have.
     pub(crate) fn compare_interfaces(&self) {
-        let mut faults: BTreeMap<NodeId, BTreeSet<String>> =
-            self.others_alive().into_iter().map(|node| (node, BTreeSet::new())).collect();
+        let (own, now) = (self.site.cluster.node(), self.site.cluster.time());
+        let mut faults: BTreeMap<NodeId, BTreeSet<String>> = BTreeMap::new();
+        self.site.cluster.read(|state| {
+            // A node that has just started has not reported its faults yet, and one of release 0.4 never does.
+            for (id, node) in state.nodes() {
+                if id != own
+                    && node.alive
+                    && now.since(node.since) >= FRESH
+                    && state.version().avoids_impaired_nodes()
+                {
+                    faults.insert(id, BTreeSet::new());
+                }
+            }
+        });
         for (node, report, _) in self.fresh() {
             let of_interfaces =
                 report.problems.into_iter().filter(|problem| problem.aspect == Aspect::Interface);
-            faults.insert(node, of_interfaces.map(|problem| problem.message).collect());
+            if let Some(known) = faults.get_mut(&node) {
+                known.extend(of_interfaces.map(|problem| problem.message));
+            }
         }
         *lock(&self.site.health.faults_elsewhere) = faults.into_values().collect();
     }

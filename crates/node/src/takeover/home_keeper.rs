@@ -51,6 +51,10 @@ const REFUSALS_MAX: Duration = Duration::from_secs(2);
 /// How long a planned move waits for calls that ring over TCP or TLS. Many PBXs give these up with their connection.
 const RINGING_MAX: Duration = Duration::from_secs(15);
 
+/// The time in which other nodes commit that the same failure of a network has hit them too. Calls at a node's own address
+/// stay until then, since a move can lose those that ring.
+const OTHERS_REPORT_WITHIN: Duration = Duration::from_millis(200);
+
 /// The time after which the calls of a dead node stop waiting for a hook, and are offered the node's own address.
 const HOOK_WAIT: Duration = Duration::from_millis(500);
 /// The pause before a hook that has failed is run again.
@@ -142,7 +146,9 @@ impl HomeKeeper {
     pub(crate) async fn share_homes(&self) -> bool {
         let _one_at_a_time = self.moves.sharing.lock().await;
         let mut leaving = self.site.cluster.to_yield();
-        if leaving.is_none() && self.site.health.is_disconnected() {
+        if leaving.is_none()
+            && self.site.health.disconnected_for(self.site.now()) >= Some(OTHERS_REPORT_WITHIN)
+        {
             leaving = self.site.cluster.to_evacuate();
         }
         let Some(Leaving { id, epoch, is_own }) = leaving else {
@@ -181,6 +187,8 @@ impl HomeKeeper {
             }
             self.site.report_impairment();
             self.site.cluster.barrier().await;
+            while self.share_homes().await {}
+            self.site.sleep(OTHERS_REPORT_WITHIN).await;
             while self.share_homes().await {}
         }
     }
