@@ -151,10 +151,10 @@ fn t20_an_earlier_tc_filter_is_named_until_it_is_gone() {
     node.net
         .sh("node", "tc filter add dev eth0 ingress pref 1 bpf bytecode '1,6 0 0 4294967295' classid 1:1");
     expect_reason(&node, &mut calls, 0, "ingress of eth0, where a bpf filter with pref 1 comes first");
-    // This removes the node's filter too.
+    assert!(calls.await_all_since(0).iter().all(|count| *count == 2));
+    // This removes the node's filter too. The kernel drops what an interface sends while a qdisc is added to it again.
     node.net.sh("node", "tc qdisc delete dev eth0 clsact");
     expect_forwarding(&node, &mut calls, 2);
-    assert!(calls.await_all_since(0).iter().all(|count| *count == 2));
 }
 
 #[test]

@@ -144,12 +144,17 @@ impl State {
     }
 
     /// Adds an outage to the call's time, once its length is known.
-    fn count_outage(&mut self, site: &Site) {
-        if let Some(record) = &self.before_outage
-            && !site.awaits_outage()
-        {
-            self.since = (site.now(), site.time_of_call(record));
+    fn count_outage(&mut self, site: &Site, msg: &Msg) {
+        let Some(record) = &self.before_outage else { return };
+        let now = site.now();
+        if !site.awaits_outage() {
+            self.since = (now, site.time_of_call(record));
             self.before_outage = None;
+        } else if let Msg::Input(input) = msg
+            && let Input::HungUp(_, at) = **input
+        {
+            // The former holder has kept the call through the outage, and knows that it has lasted until then.
+            self.since = (now, later(self.since.1, now.since(self.since.0)).max(at));
         }
     }
 
@@ -251,7 +256,7 @@ impl CallActor {
     /// Hands a message to the state machine.
     fn receive(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
         self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
-        state.count_outage(&self.calls.site);
+        state.count_outage(&self.calls.site, &msg);
         let (now, wall) = self.time(state.since);
         if matches!(msg, Msg::Due) {
             if planted("timer-outlives-its-call") {
