@@ -52,7 +52,8 @@ impl<'a> Loader<'a> {
             return Some(Err(Refused::NotEmpty));
         }
         let id = self.begin().await?;
-        match self.send(id, backup.into_items(), Activation::IfEmpty).await? {
+        let items = backup.into_items(self.cluster.read(State::version));
+        match self.send(id, items, Activation::IfEmpty).await? {
             Outcome::Done => Some(Ok(())),
             Outcome::Refused(why) => Some(Err(why)),
             // The backup's resources agreed with each other, so others have been added.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use machine::museum::planted;
 use record::Cdr;
 use serde::Serialize;
-use trunk::{Kind, Name, Resource, Resources};
+use trunk::{Kind, Name, Party, Resource, Resources, Scope};
 
 use super::billing::Bookkeeper;
 use super::consistency::debug_assert_call;
@@ -121,20 +121,30 @@ impl State {
     }
 
     /// Counts a call in the windows of these trunks.
-    pub(super) fn count(&mut self, names: &[Name]) {
-        for name in names {
-            if let Some(trunk) = self.resources.trunks.get(name) {
-                self.windows.count(trunk, self.window_time());
-                if planted("call-counted-twice") {
-                    self.windows.count(trunk, self.window_time());
-                }
-                self.calendar.note_call(self.term, name);
-                let mut mixer = Mixer::new(b'w');
-                mixer.bytes(name.as_bytes());
-                mixer.number(self.time.0);
-                self.history = self.history.wrapping_add(mixer.finish());
-            }
+    pub(super) fn count(&mut self, trunks: &[Name]) {
+        for name in trunks {
+            self.count_in(&Scope::Trunk(name.clone()));
         }
+    }
+
+    /// Counts a call to a party in its windows, if that is a gateway.
+    pub(super) fn count_callee(&mut self, callee: &Party) {
+        if callee.trunk().is_none() && self.version().counts_gateway_calls() {
+            self.count_in(&callee.scope());
+        }
+    }
+
+    fn count_in(&mut self, scope: &Scope) {
+        let Some(limits) = self.resources.rate_limits(scope) else { return };
+        self.windows.count(scope, limits, self.window_time());
+        if planted("call-counted-twice") {
+            self.windows.count(scope, limits, self.window_time());
+        }
+        self.calendar.note_call(self.term, scope);
+        let mut mixer = Mixer::new(if matches!(scope, Scope::Trunk(_)) { b'w' } else { b'W' });
+        mixer.bytes(scope.name().as_bytes());
+        mixer.number(self.time.0);
+        self.history = self.history.wrapping_add(mixer.finish());
     }
 
     /// Applies a leader's report, and corrects the times that it shows to be wrong.
@@ -145,9 +155,9 @@ impl State {
         let misdated = self.calendar.apply(report, self.time);
         let now = self.window_time();
         self.balances.spending_mut().set_time(now);
-        for (name, calls) in &misdated.calls {
-            if let Some(trunk) = self.resources.trunks.get(name) {
-                self.windows.recount(trunk, *calls, now);
+        for (scope, calls) in &misdated.calls {
+            if let Some(limits) = self.resources.rate_limits(scope) {
+                self.windows.recount(scope, limits, *calls, now);
             }
         }
         Bookkeeper::of(self).move_to_today(&misdated.entries);
@@ -330,10 +340,11 @@ impl State {
                 .filter_map(|(_, name)| before.trunks.get(name))
             {
                 if !self.resources.trunks.contains_key(&old.name) {
-                    self.windows.remove(&old.name);
+                    self.windows.remove(&Scope::Trunk(old.name.clone()));
                 }
                 self.follow_accounts(old);
             }
+            self.windows.follow_gateways(before, &self.resources);
             if planted("windows-cleared-by-reload") {
                 self.windows = AllWindows::default();
             }

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use machine::ClusterTime;
 use record::HomeId;
 use serde::{Deserialize, Serialize};
-use trunk::{Kind, Name, Resources, Row, Word};
+use trunk::{Kind, Name, Resources, Row, Scope, Word};
 
 use super::billing::{Bookkeeper, Part};
 use super::homes::Home;
 use super::prompts::{Piece, Prompts};
 use super::roster::Roster;
 use super::stage::Item;
-use super::windows::Windows;
-use super::{Delta, SnapshotError, State};
+use super::windows::{AllWindows, Windows};
+use super::{Delta, SnapshotError, State, Version};
 use crate::access::{AccessOrder, Token};
 use crate::balance::Balance;
 use crate::billing::Journal;
@@ -31,6 +31,7 @@ use crate::v2::{Frozen as _, OldRestore};
 pub struct Restore {
     resources: Arc<Resources>,
     pub(crate) windows: BTreeMap<Name, Windows>,
+    gateway_windows: Vec<(Name, Windows)>,
     pub(crate) bindings: Vec<Bound>,
     balances: Vec<(Name, Balance)>,
     tokens: Vec<Token>,
@@ -59,6 +60,8 @@ pub(crate) enum Kept {
     Journal(Name, Arc<Journal>),
     Prompt(Piece),
     User(Box<User>),
+    /// Since version 16.
+    GatewayWindows(Name, Box<Windows>),
 }
 
 impl Restore {
@@ -93,6 +96,15 @@ impl Restore {
         });
         let bindings = bindings.collect();
         let windows_behind_ms = windows_behind_ms(&state);
+        let (mut windows, mut gateway_windows) = (BTreeMap::new(), Vec::new());
+        for (scope, counted) in state.windows.clone().into_rows() {
+            let counted = counted.shifted(windows_behind_ms);
+            if let Scope::Gateway(gateway) = scope {
+                gateway_windows.push((gateway, counted));
+            } else {
+                windows.insert(scope.name().clone(), counted);
+            }
+        }
 
         let balances = state.balances.iter().map(|(name, it)| (name.clone(), it.clone())).collect();
         let tokens = state.tokens().cloned().collect();
@@ -100,11 +112,8 @@ impl Restore {
         let journals = state.journals().clone().into_iter().collect();
         Ok(Restore {
             resources: state.resources,
-            windows: state
-                .windows
-                .into_rows()
-                .map(|(trunk, windows)| (trunk, windows.shifted(windows_behind_ms)))
-                .collect(),
+            windows,
+            gateway_windows,
             bindings,
             balances,
             tokens,
@@ -115,8 +124,11 @@ impl Restore {
         })
     }
 
-    /// All of it, for the stage.
-    pub(crate) fn into_items(self) -> Box<dyn Iterator<Item = Item> + Send> {
+    /// All of it that a cluster at this version can read, for the stage.
+    pub(crate) fn into_items(mut self, version: Version) -> Box<dyn Iterator<Item = Item> + Send> {
+        if !version.counts_gateway_calls() {
+            self.gateway_windows.clear();
+        }
         let blocked = self.resources.blocklists.beyond(Default::default()).map(Row::Blocklist);
         let resources = Kind::ALL.iter().flat_map(move |kind| self.resources.clone().each(*kind, ""));
         let rows = resources.flat_map(Row::of).chain(blocked).map(Item::Row);
@@ -124,6 +136,11 @@ impl Restore {
             .windows
             .into_iter()
             .map(|(trunk, it)| Kept::Windows(trunk, Box::new(it)))
+            .chain(
+                self.gateway_windows
+                    .into_iter()
+                    .map(|(name, windows)| Kept::GatewayWindows(name, Box::new(windows))),
+            )
             .chain(self.bindings.into_iter().map(|it| Kept::Binding(it.binding.device.clone(), Box::new(it))))
             .chain(self.prompts.into_pieces().map(Kept::Prompt))
             .chain(self.balances.into_iter().map(|(tenant, it)| Kept::Balance(tenant, Box::new(it))))
@@ -204,7 +221,7 @@ impl State {
         let mut resources = backup.resources.clone().into_live();
         resources.version = resources.version.max(before.version) + 1;
         self.resources = Arc::new(resources);
-        self.windows = backup.windows.clone().into_iter().collect();
+        self.windows = AllWindows::of_trunks(backup.windows.clone());
         backup.bindings.iter().for_each(|bound| self.bind_again(bound, Device::default()));
         self.resources_changed(&before, std::iter::empty(), &backup.resources, deltas);
         Ok(())
@@ -214,8 +231,9 @@ impl State {
     /// then the cluster's own stays.
     pub(super) fn put_back(&mut self, kept: &Kept) {
         match kept {
-            Kept::Windows(trunk, windows) => {
-                self.windows.put(trunk.clone(), Windows::clone(windows).shifted(-windows_behind_ms(self)));
+            Kept::Windows(trunk, windows) => self.put_back_windows(Scope::Trunk(trunk.clone()), windows),
+            Kept::GatewayWindows(name, windows) => {
+                self.put_back_windows(Scope::Gateway(name.clone()), windows)
             }
             Kept::Binding(device, bound) => self.bind_again(bound, device.clone()),
             Kept::Balance(tenant, balance) => {
@@ -236,6 +254,10 @@ impl State {
                 drop(self.access.order(&AccessOrder::Grant(Token::clone(token)), &self.resources))
             }
         }
+    }
+
+    fn put_back_windows(&mut self, scope: Scope, windows: &Windows) {
+        self.windows.put(scope, windows.clone().shifted(-windows_behind_ms(self)));
     }
 
     fn bind_again(&mut self, Bound { trunk, account, home, binding }: &Bound, device: Device) {

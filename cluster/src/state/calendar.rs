@@ -9,7 +9,7 @@ use std::time::Duration;
 use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
 use serde::{Deserialize, Serialize};
-use trunk::Name;
+use trunk::{Name, Scope};
 
 use super::digest::Mixer;
 
@@ -32,7 +32,7 @@ pub struct Calendar {
     /// The latest outages for which calls are billed, oldest first.
     outages: VecDeque<Outage>,
     /// The calls that windows have counted in a term whose outage is not reported yet.
-    counted: BTreeMap<Name, u32>,
+    counted: BTreeMap<Scope, u32>,
     unmeasured: Option<Unmeasured>,
     /// The offset before the last leap forward.
     offset_before_leap_ms: Option<i64>,
@@ -80,8 +80,8 @@ pub struct CalendarReport {
 /// The entries that a report shows to have a wrong time.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Misdated {
-    /// The number of each trunk's last calls that were counted as if before the outage.
-    pub(super) calls: BTreeMap<Name, u32>,
+    /// The number of each trunk's or gateway's last calls that were counted as if before the outage.
+    pub(super) calls: BTreeMap<Scope, u32>,
     /// The number of each tenant's last journal entries that were made while the date was behind.
     pub(super) entries: BTreeMap<Name, u32>,
 }
@@ -146,10 +146,10 @@ impl Calendar {
         }
     }
 
-    /// Notes that a trunk's windows have counted a call in this term.
-    pub(super) fn note_call(&mut self, term: u64, trunk: &Name) {
+    /// Notes that the windows of a scope have counted a call in this term.
+    pub(super) fn note_call(&mut self, term: u64, scope: &Scope) {
         if self.is_kept() && (!self.is_settled(term) || self.unmeasured.is_some()) {
-            *self.counted.entry(trunk.clone()).or_default() += 1;
+            *self.counted.entry(scope.clone()).or_default() += 1;
         }
     }
 
@@ -287,9 +287,9 @@ mod tests {
         report(&mut calendar, 1, 5_000, 5_000, 10);
         report(&mut calendar, 1, 9_000, 4_000, 20);
         assert_eq!(calendar.with_outages(ClusterTime(20)), ClusterTime(20));
-        calendar.note_call(1, &name());
-        calendar.note_call(2, &name());
-        assert_eq!(report(&mut calendar, 2, 16_000, 7_000, 30).calls, [(name(), 1)].into());
+        calendar.note_call(1, &Scope::Trunk(name()));
+        calendar.note_call(2, &Scope::Trunk(name()));
+        assert_eq!(report(&mut calendar, 2, 16_000, 7_000, 30).calls, [(Scope::Trunk(name()), 1)].into());
         assert_eq!(report(&mut calendar, 2, 16_000, 7_000, 40), Misdated::default());
         assert_eq!(calendar.with_outages(ClusterTime(40)), ClusterTime(7_040));
         assert_eq!(calendar.date(ClusterTime(40)), WallTime(16_040));
@@ -320,9 +320,9 @@ mod tests {
         let mut calendar = Calendar::default();
         report(&mut calendar, 1, 0, 0, 1_000);
         report(&mut calendar, 2, -365 * DAY_MS, 0, 2_000);
-        calendar.note_call(2, &name());
+        calendar.note_call(2, &Scope::Trunk(name()));
         report(&mut calendar, 3, -365 * DAY_MS + 500, 500, 3_000);
-        assert_eq!(report(&mut calendar, 3, 2 * DAY_MS, 0, 20_000).calls, [(name(), 1)].into());
+        assert_eq!(report(&mut calendar, 3, 2 * DAY_MS, 0, 20_000).calls, [(Scope::Trunk(name()), 1)].into());
         report(&mut calendar, 3, 5 * DAY_MS, 0, 30_000);
         assert_eq!(calendar.with_outages(ClusterTime(0)), ClusterTime(2 * DAY_MS.unsigned_abs()));
 

@@ -27,6 +27,7 @@ mod live;
 mod nodes;
 mod nonce_uses;
 mod pins;
+mod placed_channel;
 mod placement;
 mod prompts;
 mod quality;
@@ -170,7 +171,11 @@ pub enum Delta {
 pub struct Usage {
     /// Slots held.
     pub concurrent: u32,
-    /// Calls admitted in the minute, as far back as its limit makes us look.
+    /// A trunk's legs that count against `limits.paid_legs`.
+    pub paid_legs: u32,
+    /// Calls admitted in the second, as far back as its limits make us look.
+    pub second: u32,
+    /// In the minute, likewise.
     pub minute: u32,
     /// In the hour, by its buckets.
     pub hour: u32,
@@ -298,16 +303,19 @@ impl State {
 
     /// The usage of a scope's limits.
     pub fn usage(&self, scope: &Scope) -> Usage {
-        let [minute, hour, day, week] = match scope {
-            Scope::Trunk(name) => self.windows.get(name).map_or([0; 4], |w| w.counts(self.window_time())),
-            Scope::Gateway(_) => [0; 4],
+        let [second, minute, hour, day, week] =
+            self.windows.get(scope).map_or([0; 5], |windows| windows.counts(self.window_time()));
+        let paid_legs = match scope {
+            Scope::Trunk(name) => self.slots.used(&Scope::PaidLegs(name.clone())) as u32,
+            Scope::Gateway(_) | Scope::PaidLegs(_) => 0,
         };
-        Usage { concurrent: self.slots.used(scope) as u32, minute, hour, day, week }
+        Usage { concurrent: self.slots.used(scope) as u32, paid_legs, second, minute, hour, day, week }
     }
 
-    /// The number of held slots of each scope that has any.
+    /// The number of channels in use of each trunk and gateway that has any.
     pub fn slots_used(&self) -> impl Iterator<Item = (&Scope, usize)> {
-        self.slots.iter().map(|(scope, held)| (scope, held.len()))
+        let channels = self.slots.iter().filter(|(scope, _)| !matches!(scope, Scope::PaidLegs(_)));
+        channels.map(|(scope, held)| (scope, held.len()))
     }
 
     /// Every slot that is held.
@@ -331,7 +339,7 @@ impl State {
     /// The callers in queues whose turn has come.
     pub fn queue_turns(&self) -> Vec<CallId> {
         let free = |scope: &Scope| {
-            Some((slots::limit(&self.resources, scope)? as usize).saturating_sub(self.slots.used(scope)))
+            Some((self.resources.concurrent(scope)? as usize).saturating_sub(self.slots.used(scope)))
         };
         self.calls.queues().turns(free)
     }

@@ -246,7 +246,9 @@ mod tests {
         assert_eq!(joined.prompts.played(None, "hello").unwrap().audio().pieces.concat(), audio);
         assert_eq!(joined.prompts, state.prompts);
 
-        for item in Restore::read(&state.backup().flatten().collect::<Vec<_>>()).unwrap().into_items() {
+        for item in
+            Restore::read(&state.backup().flatten().collect::<Vec<_>>()).unwrap().into_items(state.version())
+        {
             let crate::state::Item::Kept(kept) = item else { panic!("there is no resource") };
             other.put_back(&kept);
         }

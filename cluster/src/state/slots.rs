@@ -33,7 +33,7 @@ impl Slots {
         lent: impl Fn(&Scope) -> u32,
     ) -> Option<(&'a Slot, u32)> {
         wanted.iter().find_map(|slot| {
-            let mut limit = limit(resources, &slot.scope)?;
+            let mut limit = resources.concurrent(&slot.scope)?;
             if planted("limit-passed-by-one") {
                 limit += 1;
             }
@@ -96,19 +96,15 @@ impl Slots {
     }
 }
 
-/// A scope's limit now; absent: none.
-pub(super) fn limit(resources: &Resources, scope: &Scope) -> Option<u32> {
-    match scope {
-        Scope::Trunk(name) => resources.trunks.get(name)?.limits.concurrent,
-        Scope::Gateway(name) => resources.gateways.get(name)?.limits.concurrent,
-    }
-}
-
 fn digest(call: CallId, slot: &Slot) -> u64 {
     let mut mixer = Mixer::new(b's');
     mixer.number(call.0);
-    mixer
-        .number(u64::from(slot.side == Side::Egress) << 1 | u64::from(matches!(slot.scope, Scope::Trunk(_))));
+    let kind = match slot.scope {
+        Scope::Gateway(_) => 0,
+        Scope::Trunk(_) => 1,
+        Scope::PaidLegs(_) => 4,
+    };
+    mixer.number(u64::from(slot.side == Side::Egress) << 1 | kind);
     mixer.bytes(slot.scope.name().as_bytes());
     mixer.finish()
 }

@@ -8,7 +8,7 @@ use machine::ClusterTime;
 use record::{CallId, CallRecord, Cdr, HomeId, Incarnation, InviteKey, Mark, NodeId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
-use trunk::{Draft, Kind, Name, Resource, Resources, Row, Word};
+use trunk::{Draft, Kind, Name, Resource, Resources, Row, Scope, Word};
 
 use super::digest::Mixer;
 use super::roster::Roster;
@@ -105,6 +105,7 @@ enum Section {
     Connection(HomeId, crate::Connection),
     DeletedParties(CallId, Vec<trunk::PartyResource>),
     Calendar(Box<super::Calendar>),
+    GatewayWindows(Name, Box<windows::Windows>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -149,7 +150,7 @@ impl State {
             nodes: self.roster.nodes().clone(),
             homes: self.roster.homes().clone(),
             incarnations: self.roster.incarnations().clone(),
-            windows: self.windows.into_rows().collect(),
+            windows: self.windows.into_trunks(),
             cdrs_made: self.cdrs.made(),
             apply_version: self.apply_version,
             homes_made: self.roster.homes_made(),
@@ -207,9 +208,10 @@ impl State {
     fn take_tables(&mut self) -> impl Iterator<Item = Section> + Send + use<> {
         let resources = self.resources.clone();
         let rows = Kind::ALL.iter().flat_map(move |kind| resources.clone().each(*kind, "")).flat_map(Row::of);
-        let windows = std::mem::take(&mut self.windows)
-            .into_rows()
-            .map(|(trunk, it)| Section::Windows(trunk, Box::new(it)));
+        let windows = std::mem::take(&mut self.windows).into_rows().map(|(scope, windows)| match scope {
+            Scope::Gateway(name) => Section::GatewayWindows(name, Box::new(windows)),
+            Scope::Trunk(name) | Scope::PaidLegs(name) => Section::Windows(name, Box::new(windows)),
+        });
         let bindings = self
             .bindings
             .take_all()
@@ -277,7 +279,10 @@ impl State {
                 }
                 Section::OldRoutes(all) => put_all(&mut draft, all, Resource::Route).ok_or(damaged)?,
                 Section::Row(row) => draft.put(row).map_err(|_| damaged)?,
-                Section::Windows(trunk, windows) => state.windows.put(trunk, *windows),
+                Section::Windows(trunk, windows) => state.windows.put(Scope::Trunk(trunk), *windows),
+                Section::GatewayWindows(gateway, windows) => {
+                    state.windows.put(Scope::Gateway(gateway), *windows)
+                }
                 Section::Binding(key, device, it) => {
                     state.bindings.put(key, Binding::with_device(&it, device))
                 }
@@ -315,7 +320,7 @@ impl State {
         self.time = head.time;
         self.resources = Arc::new(head.resources.into_live());
         self.roster = Roster::new(head.nodes, head.homes, head.incarnations, head.homes_made);
-        self.windows = head.windows.into_iter().collect();
+        self.windows = windows::AllWindows::of_trunks(head.windows);
         self.cdrs = cdrs::Cdrs::restored(head.cdrs_made);
         self.apply_version = head.apply_version;
         (self.bindings, self.proofs) = (head.bindings, head.proofs);

@@ -9,9 +9,10 @@ use record::{
 };
 use trunk::{Direction, Forwarded, Name, Rated, Rating, Scope, Side, Slot, Target};
 
+use super::placed_channel::PlacedChannel;
 use super::shards::{Escrow, Ledger, borrower};
 use super::windows::Windows;
-use super::{Delta, State, slots};
+use super::{Delta, State};
 use crate::shard::tokens_for;
 
 /// One command of one call, on its way through the state.
@@ -22,6 +23,9 @@ pub(super) struct Step<'a> {
     pub(super) call: CallId,
     pub(super) home: HomeId,
 }
+
+/// The call that goes on to another target, and its attempt. There is none at admission.
+type Ongoing<'a> = Option<(&'a CallRecord, &'a Attempt)>;
 
 /// Whether what is lent to shards counts as used.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,10 +64,14 @@ impl Step<'_> {
     fn recalls_for(&mut self, attempt: &Attempt) -> Option<bool> {
         let record = self.state.calls.records().get(&self.call).filter(|it| !it.admit.emergency)?.clone();
         let admit = attempt.admit(&record.admit);
-        let at = self.first_free(&admit, attempt.from_target, Some(&record), Grants::AreBack).ok()?;
+        let at =
+            self.first_free(&admit, attempt.from_target, Some((&record, attempt)), Grants::AreBack).ok()?;
         let (target, wanted) = (admit.plan.targets.get(usize::from(at))?, record::slots_for(&admit.plan, at));
-        let tokens =
+        let mut tokens =
             tokens_for(wanted.iter().filter(|it| !record.slots.contains(it)), record.uncounted(target));
+        if let Some(gateway) = self.newly_called(at, target, Some((&record, attempt))) {
+            tokens.entry(gateway).or_insert(1);
+        }
         let is_short = self.recalls_money_for(&admit, target);
         Some(self.escrow().make_room(&tokens) || is_short)
     }
@@ -86,7 +94,7 @@ impl Step<'_> {
 
     /// The channels of a scope that are kept for the callers in queues before this call.
     fn kept(&self, scope: &Scope, record: Option<&CallRecord>) -> u32 {
-        let limit = || slots::limit(&self.state.resources, scope).unwrap_or(0) as usize;
+        let limit = || self.state.resources.concurrent(scope).unwrap_or(0) as usize;
         self.state.calls.queues().ahead(scope, record, limit)
     }
 
@@ -152,12 +160,19 @@ impl Step<'_> {
         if !admit.emergency {
             self.state.count(&admit.plan.windows);
             self.state.count(&forwarders(admit, target));
+            if let Some(granted) = admit.plan.targets.get(usize::from(target)) {
+                self.state.count_callee(&granted.party);
+            }
+        }
+        let passed = PlacedChannel::passing_to(self.state, admit);
+        if let Some(passed) = &passed {
+            passed.release(self.state, self.deltas);
         }
         self.state.invites.decide(&admit.key, self.call, None);
         let at = self.state.time;
         let record = CallRecord::admitted(self.call, self.home, epoch, admit.clone(), target, at);
         self.state.slots.take(self.call, &record.slots);
-        self.check_limits(&record);
+        self.check_limits(&record, passed.map(|channel| channel.slot.scope));
         self.note_emergency_call(admit);
 
         let record = Arc::new(record);
@@ -185,7 +200,7 @@ impl Step<'_> {
         let exempt = self.called_back(admit).filter(takes_slot);
         let mut windows =
             admit.plan.windows.iter().filter(|name| exempt.as_ref().map(Scope::name) != Some(*name));
-        match windows.find_map(|name| self.window_full(name, grants)) {
+        match windows.find_map(|name| self.window_full(&Scope::Trunk(name.clone()), grants)) {
             Some(limited) => Err(limited),
             None => self.first_free(admit, 0, None, grants),
         }
@@ -227,15 +242,11 @@ impl Step<'_> {
     }
 
     /// The first target from `free` on whose payer has money, which is set aside; `free` has room under all limits.
-    fn first_paid(
-        &mut self,
-        admit: &Admit,
-        mut free: u16,
-        record: Option<&CallRecord>,
-    ) -> Result<u16, Limited> {
+    fn first_paid(&mut self, admit: &Admit, mut free: u16, ongoing: Ongoing<'_>) -> Result<u16, Limited> {
+        let record = ongoing.map(|(record, _)| record);
         loop {
             let Err(unpaid) = self.set_aside_for_forwarding(admit, free, record) else { return Ok(free) };
-            match self.first_free(admit, free.saturating_add(1), record, Grants::Count) {
+            match self.first_free(admit, free.saturating_add(1), ongoing, Grants::Count) {
                 Ok(next) if next > free && self.state.version().bills_forwards() => free = next,
                 _ => return Err(unpaid),
             }
@@ -263,33 +274,43 @@ impl Step<'_> {
         self.state.balances.reserve(id, &by.trunk, rated(admit, by), answered, &self.state.resources)
     }
 
-    /// The window of a trunk that has no room for another call.
-    fn window_full(&self, name: &Name, grants: Grants) -> Option<Limited> {
-        let limits = &self.state.resources.trunks.get(name)?.limits;
-        let (never, lent) = (Windows::default(), self.lent(&Scope::Trunk(name.clone()), grants));
-        let exceeded = self.state.windows.get(name).unwrap_or(&never).exceeded(
+    /// The window of a trunk or gateway that has no room for another call.
+    fn window_full(&self, scope: &Scope, grants: Grants) -> Option<Limited> {
+        let limits = self.state.resources.rate_limits(scope)?;
+        let (never, lent) = (Windows::default(), self.lent(scope, grants));
+        let exceeded = self.state.windows.get(scope).unwrap_or(&never).exceeded(
             self.state.window_time(),
             limits,
             lent,
         )?;
         Some(Limited {
             kind: exceeded.kind,
-            scope: name.clone(),
+            scope: scope.name().clone(),
             limit: exceeded.limit,
-            egress: false,
+            egress: matches!(scope, Scope::Gateway(_)),
             retry_after_s: exceeded.retry_after_s,
         })
     }
 
-    /// The first target from `from` on for which everything is free; `record` is what the call holds already.
+    /// The gateway whose windows count an attempt at the target with the index `at`.
+    fn newly_called(&self, at: u16, target: &Target, ongoing: Ongoing<'_>) -> Option<Scope> {
+        let is_gateway = target.party.trunk().is_none() && self.state.version().counts_gateway_calls();
+        let is_counted = ongoing.is_some_and(|(record, attempt)| record.continues_at(attempt, at, target));
+        (is_gateway && !is_counted).then(|| target.party.scope())
+    }
+
+    /// The first target from `from` on for which everything is free.
     fn first_free(
         &self,
         admit: &Admit,
         from: u16,
-        record: Option<&CallRecord>,
+        ongoing: Ongoing<'_>,
         grants: Grants,
     ) -> Result<u16, Limited> {
-        let held = record.map_or(&[][..], |record| &record.slots);
+        let record = ongoing.map(|(record, _)| record);
+        let passed = if record.is_none() { PlacedChannel::passing_to(self.state, admit) } else { None };
+        let passed = passed.map(|channel| channel.slot);
+        let held = record.map_or(passed.as_slice(), |record| &record.slots);
         let called_back = self.called_back(admit);
         let mut first = None;
         for (at, target) in admit.plan.targets.iter().enumerate().skip(usize::from(from)) {
@@ -304,9 +325,15 @@ impl Step<'_> {
             let attempts = record.map_or(&[][..], |record| &record.attempts);
             let forwards = || {
                 record::uncounted(&admit.plan, attempts, target)
-                    .find_map(|name| self.window_full(name, grants))
+                    .find_map(|name| self.window_full(&Scope::Trunk(name.clone()), grants))
             };
-            match full.or_else(forwards) {
+            let carrier = || {
+                if planted("gateway-rate-ignored") {
+                    return None;
+                }
+                self.window_full(&self.newly_called(at, target, ongoing)?, grants)
+            };
+            match full.or_else(forwards).or_else(carrier) {
                 _ if is_exempt(admit) => return Ok(at),
                 None => return Ok(at),
                 Some(limited) => {
@@ -417,8 +444,8 @@ impl Step<'_> {
             return record::Outcome::Stale;
         }
         let admit = attempt.admit(&record.admit);
-        let free = self.first_free(&admit, attempt.from_target, Some(record), Grants::Count);
-        let paid = free.and_then(|target| self.first_paid(&admit, target, Some(record)));
+        let free = self.first_free(&admit, attempt.from_target, Some((record, attempt)), Grants::Count);
+        let paid = free.and_then(|target| self.first_paid(&admit, target, Some((record, attempt))));
         let target = match paid {
             Ok(target) => target,
             Err(limited) => {
@@ -434,6 +461,9 @@ impl Step<'_> {
         }
         if let Some(granted) = granted {
             self.state.count(&record.uncounted(granted).cloned().collect::<Vec<_>>());
+            if !admit.emergency && !record.continues_at(attempt, target, granted) {
+                self.state.count_callee(&granted.party);
+            }
         }
         // One atomic step: no other call can take the slot in between, and none is held twice.
         let wanted = record::slots_for(&admit.plan, target);
@@ -505,15 +535,15 @@ impl Step<'_> {
         }
     }
 
-    /// Only an emergency call or its callback takes a scope above its limit.
-    fn check_limits(&self, record: &CallRecord) {
+    /// Only an emergency call or its callback takes a scope above its limit. A channel that was `passed` on may be above it.
+    fn check_limits(&self, record: &CallRecord, passed: Option<Scope>) {
         if planted("limit-passed-by-one") {
             return;
         }
-        let called_back = self.called_back(&record.admit);
-        for slot in record.slots.iter().filter(|slot| called_back.as_ref() != Some(&slot.scope)) {
+        let exempt = self.called_back(&record.admit).or(passed);
+        for slot in record.slots.iter().filter(|slot| exempt.as_ref() != Some(&slot.scope)) {
             let used = self.state.slots.used(&slot.scope);
-            let limit = slots::limit(&self.state.resources, &slot.scope);
+            let limit = self.state.resources.concurrent(&slot.scope);
             assert!(
                 record.admit.emergency || limit.is_none_or(|limit| used <= limit as usize),
                 "{used} slots of {:?} are held",
@@ -539,7 +569,11 @@ fn rated<'a>(admit: &'a Admit, by: &'a Forwarded) -> Rated<'a> {
 
 fn slot_limited(slot: &Slot, limit: u32) -> Limited {
     Limited {
-        kind: LimitedBy::Concurrent,
+        kind: if matches!(slot.scope, Scope::PaidLegs(_)) {
+            LimitedBy::PaidLegs
+        } else {
+            LimitedBy::Concurrent
+        },
         scope: slot.scope.name().clone(),
         limit,
         egress: slot.side == Side::Egress,

@@ -127,7 +127,11 @@ gates! {
         /// Whether the homes and calls of a lost node go to a node that can't carry calls only if no other is left.
         avoids_impaired_nodes,
         /// Whether `Command::Calendar` can be proposed.
-        keeps_calendar
+        keeps_calendar,
+        /// Whether the calls to a gateway are counted in rate windows.
+        counts_gateway_calls,
+        /// Whether a placed call holds a channel, which passes to a later leg to its own trunk.
+        passes_channels
     }
 }
 

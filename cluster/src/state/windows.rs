@@ -1,66 +1,81 @@
-//! Rate windows: how many calls a trunk was admitted in the last minute, hour, day and week.
+//! Rate windows: how many calls a trunk or gateway was admitted in the last second, minute, hour, day and week.
 //!
-//! The minute slides exactly, over a ring of at most `limit` times. The longer ones slide in 60, 96 and 168
+//! The second and the minute slide exactly, over one ring of at most `limit` times. The longer ones slide in 60, 96 and 168
 //! buckets; a bucket counts until it has wholly left the window, so a limit is never passed and reached early
 //! by at most one bucket.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use imbl::OrdMap;
 use machine::ClusterTime;
+use machine::museum::planted;
 use record::LimitedBy;
 use serde::{Deserialize, Serialize};
 use trunk::settings::Limits;
-use trunk::{Name, Trunk};
+use trunk::{Name, Resources, Scope};
 
-/// The windows of all trunks that had a call.
+/// The windows of all trunks and gateways that had a call.
 #[derive(Clone, Debug, Default)]
-pub(super) struct AllWindows(OrdMap<Name, Windows>);
+pub(super) struct AllWindows(OrdMap<Scope, Windows>);
 
 impl AllWindows {
-    pub(super) fn get(&self, trunk: &Name) -> Option<&Windows> {
-        self.0.get(trunk)
+    pub(super) fn get(&self, scope: &Scope) -> Option<&Windows> {
+        self.0.get(scope)
     }
 
-    pub(super) fn put(&mut self, trunk: Name, windows: Windows) {
-        self.0.insert(trunk, windows);
+    pub(super) fn put(&mut self, scope: Scope, windows: Windows) {
+        self.0.insert(scope, windows);
     }
 
-    pub(super) fn remove(&mut self, trunk: &Name) {
-        self.0.remove(trunk);
+    pub(super) fn remove(&mut self, scope: &Scope) {
+        self.0.remove(scope);
     }
 
-    /// Counts an admitted call of a trunk.
-    pub(super) fn count(&mut self, trunk: &Trunk, now: ClusterTime) {
-        match self.0.get_mut(&trunk.name) {
-            Some(windows) => windows.count(now, &trunk.limits),
-            None => self.0.entry(trunk.name.clone()).or_default().count(now, &trunk.limits),
+    /// Forgets the gateways that a change of the resources has deleted.
+    pub(super) fn follow_gateways(&mut self, before: &Resources, after: &Resources) {
+        if after.gateways.len() >= before.gateways.len() {
+            return;
+        }
+        for name in before.gateways.keys().filter(|name| !after.gateways.contains_key(*name)) {
+            self.remove(&Scope::Gateway(name.clone()));
         }
     }
 
-    /// Counts a trunk's last calls at `now` instead.
-    pub(super) fn recount(&mut self, trunk: &Trunk, calls: u32, now: ClusterTime) {
-        let Some(windows) = self.0.get_mut(&trunk.name) else { return };
+    /// Counts an admitted call.
+    pub(super) fn count(&mut self, scope: &Scope, limits: &Limits, now: ClusterTime) {
+        match self.0.get_mut(scope) {
+            Some(windows) => windows.count(now, limits),
+            None => self.0.entry(scope.clone()).or_default().count(now, limits),
+        }
+    }
+
+    /// Counts the last calls of a scope at `now` instead.
+    pub(super) fn recount(&mut self, scope: &Scope, limits: &Limits, calls: u32, now: ClusterTime) {
+        let Some(windows) = self.0.get_mut(scope) else { return };
         for _ in 0..calls {
             windows.remove_last();
         }
         for _ in 0..calls {
-            windows.count(now, &trunk.limits);
+            windows.count(now, limits);
         }
     }
 
-    pub(super) fn into_rows(self) -> impl Iterator<Item = (Name, Windows)> {
+    pub(super) fn into_rows(self) -> impl Iterator<Item = (Scope, Windows)> {
         self.0.into_iter()
     }
-}
 
-impl FromIterator<(Name, Windows)> for AllWindows {
-    fn from_iter<I: IntoIterator<Item = (Name, Windows)>>(rows: I) -> AllWindows {
-        AllWindows(rows.into_iter().collect())
+    /// The form of releases before version 14, which count no calls of gateways.
+    pub(super) fn into_trunks(self) -> BTreeMap<Name, Windows> {
+        let trunks = self.into_rows().filter(|(scope, _)| matches!(scope, Scope::Trunk(_)));
+        trunks.map(|(scope, windows)| (scope.name().clone(), windows)).collect()
+    }
+
+    pub(super) fn of_trunks(rows: BTreeMap<Name, Windows>) -> AllWindows {
+        AllWindows(rows.into_iter().map(|(trunk, windows)| (Scope::Trunk(trunk), windows)).collect())
     }
 }
 
-/// The windows of one trunk.
+/// The windows of one trunk or gateway.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Windows {
     /// When the latest calls were admitted, oldest first.
@@ -74,7 +89,7 @@ pub(crate) struct Windows {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Buckets(VecDeque<(u64, u32)>);
 
-/// The window that has no room, its limit, and when there is room again (1–60 s, for the minute).
+/// The window that has no room, its limit, and when there is room again (1–60 s, for the second and the minute).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Exceeded {
     pub(super) kind: LimitedBy,
@@ -85,8 +100,8 @@ pub(super) struct Exceeded {
 impl Windows {
     /// For how many more calls all of them have room.
     pub(super) fn room(&self, now: ClusterTime, limits: &Limits) -> u32 {
-        let limits = [limits.per_minute, limits.per_hour, limits.per_day, limits.per_week];
-        if limits == [None; 4] {
+        let limits = [limits.per_second, limits.per_minute, limits.per_hour, limits.per_day, limits.per_week];
+        if limits == [None; 5] {
             return u32::MAX;
         }
         let left = limits
@@ -98,20 +113,29 @@ impl Windows {
 
     /// The first window that has no room for another call, counting the `lent` calls that shards may admit.
     pub(super) fn exceeded(&self, now: ClusterTime, limits: &Limits, lent: u32) -> Option<Exceeded> {
-        if let Some(limit) = limits.per_minute {
+        let mut second_ms = SECOND;
+        if planted("second-too-short") {
+            second_ms /= 10;
+        }
+        let sliding = [
+            (limits.per_minute, MINUTE, LimitedBy::Minute),
+            (limits.per_second, second_ms, LimitedBy::Second),
+        ];
+        for (limit, window_ms, kind) in sliding {
+            let Some(limit) = limit else { continue };
             let oldest = self
                 .minute
                 .len()
                 .checked_sub(limit.saturating_sub(lent) as usize)
                 .and_then(|at| self.minute.get(at));
             let leaves = match oldest {
-                _ if limit <= lent => Some(now.0 + MINUTE),
-                Some(oldest) => Some(oldest.0 + MINUTE).filter(|leaves| *leaves > now.0),
+                _ if limit <= lent => Some(now.0 + window_ms),
+                Some(oldest) => Some(oldest.0 + window_ms).filter(|leaves| *leaves > now.0),
                 None => None,
             };
             if let Some(leaves) = leaves {
                 let retry_after_s = (leaves - now.0).div_ceil(1000).clamp(1, 60) as u32;
-                return Some(Exceeded { kind: LimitedBy::Minute, limit, retry_after_s });
+                return Some(Exceeded { kind, limit, retry_after_s });
             }
         }
         let longer = [
@@ -134,7 +158,7 @@ impl Windows {
         while self.minute.front().is_some_and(|at| at.0 + MINUTE <= now.0) {
             self.minute.pop_front();
         }
-        if let Some(limit) = limits.per_minute {
+        if let Some(limit) = limits.per_minute.max(limits.per_second) {
             self.minute.push_back(now);
             while self.minute.len() > limit as usize {
                 self.minute.pop_front();
@@ -163,12 +187,17 @@ impl Windows {
         self
     }
 
-    /// Calls in the minute (as far as its limit makes us look), hour, day and week.
-    pub(super) fn counts(&self, now: ClusterTime) -> [u32; 4] {
-        let minute = (self.minute.len() - self.minute.partition_point(|at| at.0 + MINUTE <= now.0)) as u32;
-        let (hour, day, week) =
-            (self.hour.count(now, HOUR), self.day.count(now, DAY), self.week.count(now, WEEK));
-        [minute, hour, day, week]
+    /// Calls in the second and the minute (as far as their limits make us look), hour, day and week.
+    pub(super) fn counts(&self, now: ClusterTime) -> [u32; 5] {
+        let within =
+            |ms: u64| (self.minute.len() - self.minute.partition_point(|at| at.0 + ms <= now.0)) as u32;
+        [
+            within(SECOND),
+            within(MINUTE),
+            self.hour.count(now, HOUR),
+            self.day.count(now, DAY),
+            self.week.count(now, WEEK),
+        ]
     }
 }
 
@@ -218,6 +247,7 @@ impl Shape {
     }
 }
 
+const SECOND: u64 = 1_000;
 const MINUTE: u64 = 60_000;
 const HOUR: Shape = Shape { bucket_ms: 60_000, window_ms: 3_600_000 };
 const DAY: Shape = Shape { bucket_ms: 900_000, window_ms: 86_400_000 };
@@ -245,7 +275,24 @@ mod tests {
         assert_eq!(windows.exceeded(ClusterTime(61_000), &limits, 0), None);
         windows.count(ClusterTime(61_000), &limits);
         assert_eq!(windows.exceeded(ClusterTime(61_000), &limits, 0), full(30));
-        assert_eq!(windows.counts(ClusterTime(61_000))[0], 2);
+        assert_eq!(windows.counts(ClusterTime(61_000))[1], 2);
+    }
+
+    #[test]
+    fn the_second_slides_exactly_beside_the_minute() {
+        let limits = Limits { per_second: Some(2), ..limits(Some(3), None) };
+        let mut windows = Windows::default();
+        windows.count(ClusterTime(1_000), &limits);
+        windows.count(ClusterTime(1_600), &limits);
+        let full = Some(Exceeded { kind: LimitedBy::Second, limit: 2, retry_after_s: 1 });
+        assert_eq!(windows.exceeded(ClusterTime(1_999), &limits, 0), full);
+        assert_eq!(windows.exceeded(ClusterTime(2_000), &limits, 0), None);
+        assert_eq!(windows.room(ClusterTime(2_000), &limits), 1);
+        windows.count(ClusterTime(2_000), &limits);
+        assert_eq!(
+            windows.exceeded(ClusterTime(9_000), &limits, 0).map(|full| full.kind),
+            Some(LimitedBy::Minute)
+        );
     }
 
     #[test]
@@ -283,6 +330,6 @@ mod tests {
         assert!(windows.hour.0.len() <= 61 && windows.day.0.len() <= 97 && windows.week.0.len() <= 169);
         assert!(windows.minute.len() <= 10);
         // 20,000 minutes are more than a week: 168 hours and the one under way.
-        assert_eq!(windows.counts(ClusterTime(19_999 * 60_000))[1..], [61, 96 * 15 + 5, 168 * 60 + 20]);
+        assert_eq!(windows.counts(ClusterTime(19_999 * 60_000))[2..], [61, 96 * 15 + 5, 168 * 60 + 20]);
     }
 }

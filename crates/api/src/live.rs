@@ -228,7 +228,11 @@ pub(crate) fn call(node: &NodeHandle, call: LiveCall<'_>, view: Option<&TenantVi
         slots: call
             .slots()
             .iter()
-            .filter(|it| !matches!(&it.scope, trunk::Scope::Gateway(name) if !is_shown(name)))
+            .filter(|slot| match &slot.scope {
+                trunk::Scope::Trunk(_) => true,
+                trunk::Scope::Gateway(name) => is_shown(name),
+                trunk::Scope::PaidLegs(_) => false,
+            })
             .map(slot)
             .collect(),
     }

@@ -135,7 +135,7 @@ fn of_shard(shard: &members::ShardRow) -> Alert {
 /// The trunks and gateways with the most calls, and their limits.
 fn busiest(state: &Replicated, caller: &Caller) -> Vec<Busy> {
     let is_seen = |scope: &Scope| match scope {
-        Scope::Trunk(name) => caller.sees_trunk(name, state.resources()),
+        Scope::Trunk(name) | Scope::PaidLegs(name) => caller.sees_trunk(name, state.resources()),
         Scope::Gateway(name) => caller.sees_gateway(name, state.resources()),
     };
     let used = state.slots_used().map(|(scope, used)| (scope, used as u64));
@@ -145,17 +145,9 @@ fn busiest(state: &Replicated, caller: &Caller) -> Vec<Busy> {
         kind: scope.kind(),
         name: scope.name().to_string(),
         used,
-        limit: limit(state, scope),
+        limit: state.resources().concurrent(scope),
     };
     rows.into_iter().take(ROWS).map(row).collect()
-}
-
-fn limit(state: &Replicated, scope: &Scope) -> Option<u32> {
-    let resources = state.resources();
-    match scope {
-        Scope::Trunk(name) => resources.trunks.get(name)?.limits.concurrent,
-        Scope::Gateway(name) => resources.gateways.get(name)?.limits.concurrent,
-    }
 }
 
 /// Alerts about the cluster and its nodes.

@@ -139,7 +139,7 @@ fn facts(node: &NodeHandle, resource: &Resource) -> Vec<(&'static str, Value)> {
         .map(cluster::LiveCall::parties)
         .filter(|(caller, callee)| has(caller) || callee.is_some_and(has))
         .count();
-    let Usage { concurrent, minute, hour, day, week } = usage;
+    let Usage { concurrent, paid_legs, second, minute, hour, day, week } = usage;
     let mut facts = Vec::new();
     match resource {
         Resource::Trunk(it) => facts.push(("registrations", crate::registrations::of(node, it))),
@@ -150,7 +150,8 @@ fn facts(node: &NodeHandle, resource: &Resource) -> Vec<(&'static str, Value)> {
     facts.push((
         "in_use",
         json!({
-            "calls": calls, "slots": concurrent, "minute": minute, "hour": hour, "day": day, "week": week,
+            "calls": calls, "slots": concurrent, "paid_legs": paid_legs,
+            "second": second, "minute": minute, "hour": hour, "day": day, "week": week,
         }),
     ));
     if let Scope::Gateway(name) = &scope {

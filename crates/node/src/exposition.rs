@@ -201,9 +201,11 @@ fn write_limits(state: &State, out: &mut String) {
     let gateways = resources.gateways.values().map(|it| (Scope::Gateway(it.name.clone()), &it.limits));
     let (mut used, mut limits) = (String::new(), String::new());
     for (scope, set) in trunks.chain(gateways) {
-        let Usage { concurrent, minute, hour, day, week } = state.usage(&scope);
+        let Usage { concurrent, paid_legs, second, minute, hour, day, week } = state.usage(&scope);
         let all = [
             ("concurrent", set.concurrent, concurrent),
+            ("paid_legs", set.paid_legs, paid_legs),
+            ("per_second", set.per_second, second),
             ("per_minute", set.per_minute, minute),
             ("per_hour", set.per_hour, hour),
             ("per_day", set.per_day, day),

@@ -143,7 +143,7 @@ pub struct Limited {
     pub limit: u32,
     /// Whether the full scope is the called side's.
     pub egress: bool,
-    /// When the window allows again, in seconds (1–60), for the minute's rate.
+    /// When the window allows again, in seconds (1–60), for the rates of a second and a minute.
     pub retry_after_s: u32,
 }
 
@@ -168,6 +168,10 @@ pub enum LimitedBy {
     CapPerHour,
     /// What it may spend in a day.
     CapPerDay,
+    /// Calls in a sliding second. Since version 16, as is the next.
+    Second,
+    /// A trunk's legs to carriers.
+    PaidLegs,
 }
 
 impl LimitedBy {
@@ -175,6 +179,8 @@ impl LimitedBy {
     pub const fn word(self) -> &'static str {
         match self {
             LimitedBy::Concurrent => "concurrent",
+            LimitedBy::PaidLegs => "paid_legs",
+            LimitedBy::Second => "per_second",
             LimitedBy::Minute => "per_minute",
             LimitedBy::Hour => "per_hour",
             LimitedBy::Day => "per_day",

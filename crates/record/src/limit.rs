@@ -34,7 +34,7 @@ impl Refusal {
 
 /// The refusal for a limit: the default, or the one that the limit's owner configured.
 pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal {
-    let Limited { kind, scope, limit, egress, retry_after_s } = limited;
+    let Limited { kind, scope, limit, egress, .. } = limited;
     match kind {
         LimitedBy::Concurrent => {
             let side = if *egress { Side::Egress } else { Side::Ingress };
@@ -45,14 +45,13 @@ pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal
                 _ => full(text, side, &Answers::default()),
             }
         }
-        LimitedBy::Minute => {
-            Refusal::new(503, format!("limits.per_minute: {scope} had {limit} calls in a minute"))
-                .retry_after((*retry_after_s).clamp(1, 60))
+        LimitedBy::PaidLegs => {
+            Refusal::new(503, format!("limits.paid_legs: {scope} has {limit} legs to carriers already"))
                 .cause(34)
         }
-        LimitedBy::Hour => window("hour", scope, *limit),
-        LimitedBy::Day => window("day", scope, *limit),
-        LimitedBy::Week => window("week", scope, *limit),
+        LimitedBy::Second | LimitedBy::Minute | LimitedBy::Hour | LimitedBy::Day | LimitedBy::Week => {
+            window(limited)
+        }
         // The balance of a tenant that forwards the call is not the caller's business.
         LimitedBy::Credit | LimitedBy::CapPerHour | LimitedBy::CapPerDay
             if plan.tenant.as_ref() != Some(scope) =>
@@ -96,6 +95,19 @@ pub fn full(text: String, side: Side, answers: &Answers) -> Refusal {
 /// The Retry-After for a trunk that enables it for its limit: roughly the time until a busy trunk frees a slot.
 pub const FULL_RETRY_AFTER_S: u32 = 10;
 
-fn window(name: &str, scope: &trunk::Name, limit: u32) -> Refusal {
-    Refusal::new(403, format!("limits.per_{name}: {scope} had {limit} calls in one {name}")).cause(34)
+/// A rate window is full. That of a gateway is not the caller's fault, and must not stop its calls to other carriers.
+fn window(Limited { kind, scope, limit, egress, retry_after_s }: &Limited) -> Refusal {
+    let key = kind.word();
+    let span = key.trim_start_matches("per_");
+    let is_short = matches!(kind, LimitedBy::Second | LimitedBy::Minute);
+    let article = if is_short { "a" } else { "one" };
+    let text = format!("limits.{key}: {scope} had {limit} calls in {article} {span}");
+    let refusal = if *egress {
+        Refusal::new(503, text)
+    } else if is_short {
+        Refusal::new(503, text).retry_after((*retry_after_s).clamp(1, 60))
+    } else {
+        Refusal::new(403, text)
+    };
+    refusal.cause(34)
 }

@@ -11,7 +11,7 @@ use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::{Forwarded, Name, Party, Plan, Redirected, Slot, Target};
+use trunk::{Forwarded, Name, Party, Plan, Redirected, Scope, Slot, Target};
 
 use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
@@ -356,6 +356,25 @@ impl CallRecord {
         uncounted(&self.admit.plan, &self.attempts, target)
     }
 
+    /// Whether an attempt at `target` of its plan goes on with the call that its party was last offered: with credentials,
+    /// at another host, or after a redirect.
+    pub fn continues_at(&self, attempt: &Attempt, at: u16, target: &Target) -> bool {
+        fn number(forwarded: Option<&Forwarded>) -> Option<&str> {
+            forwarded.map(|leg| leg.called.as_str())
+        }
+        let Some(last) = self.attempts.last() else { return false };
+        // Of the targets that a flow or a look-up has just added, each is a new call.
+        let is_added = usize::from(at.saturating_sub(attempt.from_target)) < attempt.onward.len();
+        last.party == target.party
+            && number(last.forwarded.as_deref()) == number(target.forwarded.as_deref())
+            && (!is_added || target.redirected.is_some())
+    }
+
+    /// Gives up a slot of the current target.
+    pub fn give_up(&mut self, slot: &Slot) {
+        self.slots.retain(|held| held != slot);
+    }
+
     /// The slots that the call would hold on `target` of its plan.
     pub fn slots_for(&self, target: u16) -> Vec<Slot> {
         slots_for(&self.admit.plan, target)
@@ -380,8 +399,10 @@ impl CallRecord {
         }
         let remaining = self.party(side.other()).map(Party::name);
         let is_of_side = |slot: &Slot| (slot.side == trunk::Side::Ingress) == (side == Side::Ingress);
-        let is_shared =
-            |slot: &Slot| Some(slot.scope.name()) == remaining && self.slots.iter().all(is_of_side);
+        let is_shared = |slot: &Slot| {
+            let is_channel = !matches!(slot.scope, Scope::PaidLegs(_));
+            is_channel && Some(slot.scope.name()) == remaining && self.slots.iter().all(is_of_side)
+        };
         let leaves = transfers.added(side).is_some_and(|added| added.party.is_none());
         self.slots
             .iter()

@@ -116,6 +116,11 @@ pub trait Bindings: Debug + Send + Sync {
         true
     }
 
+    /// Whether every node passes the channel of a placed call on to its second leg.
+    fn passes_channels(&self) -> bool {
+        true
+    }
+
     /// Whether this node has room for one more call that decodes or encodes G.722 or Opus.
     fn has_codec_capacity(&self) -> bool {
         true

@@ -98,20 +98,22 @@ pub enum Scope {
     Trunk(Name),
     /// A gateway's `concurrent`.
     Gateway(Name),
+    /// A trunk's `limits.paid_legs`. Since version 16.
+    PaidLegs(Name),
 }
 
 impl Scope {
     /// The trunk's or gateway's name.
     pub fn name(&self) -> &Name {
         match self {
-            Scope::Trunk(name) | Scope::Gateway(name) => name,
+            Scope::Trunk(name) | Scope::Gateway(name) | Scope::PaidLegs(name) => name,
         }
     }
 
     /// `trunk` or `gateway`.
     pub const fn kind(&self) -> &'static str {
         match self {
-            Scope::Trunk(_) => "trunk",
+            Scope::Trunk(_) | Scope::PaidLegs(_) => "trunk",
             Scope::Gateway(_) => "gateway",
         }
     }

@@ -431,7 +431,7 @@ impl Resources {
     /// The rejection of a call at this concurrency limit, with the owner's response settings.
     pub fn full(&self, scope: &Scope, side: Side) -> Reject {
         let settings = match scope {
-            Scope::Trunk(name) => self.trunks.get(name).map(|trunk| &trunk.settings),
+            Scope::Trunk(name) | Scope::PaidLegs(name) => self.trunks.get(name).map(|trunk| &trunk.settings),
             Scope::Gateway(name) => self.gateways.get(name).map(|gateway| &gateway.settings),
         };
         Reject::Full {
@@ -447,6 +447,16 @@ impl Resources {
         match scope {
             Scope::Trunk(name) => self.trunks.get(name)?.limits.concurrent,
             Scope::Gateway(name) => self.gateways.get(name)?.limits.concurrent,
+            Scope::PaidLegs(name) => self.trunks.get(name)?.limits.paid_legs,
+        }
+    }
+
+    /// The limits of a scope that has rate windows.
+    pub fn rate_limits(&self, scope: &Scope) -> Option<&crate::settings::Limits> {
+        match scope {
+            Scope::Trunk(name) => Some(&self.trunks.get(name)?.limits),
+            Scope::Gateway(name) => Some(&self.gateways.get(name)?.limits),
+            Scope::PaidLegs(_) => None,
         }
     }
 

@@ -82,7 +82,7 @@ impl Resources {
     /// The tariff by which a trunk pays, or a gateway charges.
     pub fn tariff_of(&self, scope: &Scope) -> Option<&crate::Tariff> {
         let name = match scope {
-            Scope::Trunk(name) => &self.trunks.get(name)?.tariff,
+            Scope::Trunk(name) | Scope::PaidLegs(name) => &self.trunks.get(name)?.tariff,
             Scope::Gateway(name) => &self.gateways.get(name)?.tariff,
         };
         self.tariffs.get(name.as_ref()?).map(|it| &**it)

@@ -11,7 +11,8 @@ use trunk::{Money, Name, Rated, Scope};
 
 use super::Grant;
 use crate::shard::{Nonce, Order, ShardId, tokens_for};
-use crate::state::{Delta, State, Windows, slots};
+use crate::state::placed_channel::PlacedChannel;
+use crate::state::{Delta, State, Windows};
 
 /// The state, as a lender.
 pub(in crate::state) struct Escrow<'a> {
@@ -200,6 +201,7 @@ pub(crate) fn may_admit(state: &State, shard: ShardId, admit: &Admit, tokens: &B
         && admit.facts.psap_callback.is_none()
         && tokens.keys().filter_map(|it| grants.get(it)).all(|grant| grant.recalled_at.is_none())
         && admit.key.branch != record::InviteKey::PLACED
+        && PlacedChannel::passing_to(state, admit).is_none()
         && target.redirected.is_none() && target.forwarded.is_none()
 // An outline can't record that its caller is withheld.
 && !admit.facts.is_withheld()
@@ -260,21 +262,19 @@ fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
 fn room(state: &State, scope: &Scope) -> u32 {
     // A freed channel goes to a caller in a queue.
     let used = state.slots.used(scope) as u32 + state.calls.queues().ahead(scope, None, || usize::MAX);
-    let slots = slots::limit(&state.resources, scope).map_or(u32::MAX, |limit| limit.saturating_sub(used));
-    let Some(trunk) = trunk_of(scope).and_then(|name| state.resources.trunks.get(name)) else { return slots };
-    slots.min(
-        state
-            .windows
-            .get(&trunk.name)
-            .unwrap_or(&Windows::default())
-            .room(state.window_time(), &trunk.limits),
-    )
+    let slots = state.resources.concurrent(scope).map_or(u32::MAX, |limit| limit.saturating_sub(used));
+    let is_counted = matches!(scope, Scope::Trunk(_)) || state.version().counts_gateway_calls();
+    match state.resources.rate_limits(scope) {
+        Some(limits) if is_counted => slots
+            .min(state.windows.get(scope).unwrap_or(&Windows::default()).room(state.window_time(), limits)),
+        _ => slots,
+    }
 }
 
 const fn trunk_of(scope: &Scope) -> Option<&Name> {
     match scope {
         Scope::Trunk(name) => Some(name),
-        Scope::Gateway(_) => None,
+        Scope::Gateway(_) | Scope::PaidLegs(_) => None,
     }
 }
 

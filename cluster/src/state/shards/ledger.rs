@@ -161,6 +161,13 @@ impl Ledger<'_> {
             windows = &[];
         }
         state.count(windows);
+        let mut callee = Some(&summary.callee);
+        if planted("shard-gateway-calls-uncounted") {
+            callee = None;
+        }
+        if let Some(callee) = callee {
+            state.count_callee(callee);
+        }
         state.invites.decide(&summary.key, call, None);
         state.slots.take(call, &summary.slots);
 

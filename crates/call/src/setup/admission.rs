@@ -167,10 +167,14 @@ fn examine(
         _ => caller(context, message, arrival, settings, &plan).map_err(|reject| reject::policy(&reject))?,
     };
     if voucher.is_some() {
-        free_transferor(&mut plan, &arrival.party, resources);
+        let is_placed = placing::second_target(message).is_some() && context.bindings.passes_channels();
+        free_transferor(&mut plan, &arrival.party, resources, is_placed);
     } else {
         trunk::Blocklists::check_caller(resources, &arrival.party, &plan, &caller)
             .map_err(|it| reject::policy(&it))?;
+    }
+    if !plan.emergency {
+        resources.gate().limit_paid_legs(&arrival.party, &mut plan.targets);
     }
     let signed = signature::planned(context, &arrival.party, message, (&plan, &caller), wall);
     facts.warnings.extend_from_slice(&arrival.findings.remarks);
@@ -427,8 +431,9 @@ pub(crate) fn with_identities<R>(message: &Message<'_>, then: impl FnOnce(&Recei
     })
 }
 
-/// The call of a transfer has no leg from the transferor, so it takes that party's slot only for a leg to it.
-fn free_transferor(plan: &mut Plan, transferor: &Party, resources: &Resources) {
+/// The call of a transfer has no leg from the transferor, so it takes that party's slot only for a leg to it. A
+/// placed call takes it for any leg.
+fn free_transferor(plan: &mut Plan, transferor: &Party, resources: &Resources, is_placed: bool) {
     let own = std::mem::take(&mut plan.slots);
     // A caller that waits in a queue takes no channel.
     let is_queue = |target: &trunk::Target| {
@@ -443,6 +448,14 @@ fn free_transferor(plan: &mut Plan, transferor: &Party, resources: &Resources) {
     for target in plan.targets.iter_mut().filter(|target| is_own(target) && needs_channel(target)) {
         target.slots =
             own.iter().map(|slot| trunk::Slot { side: trunk::Side::Egress, ..slot.clone() }).collect();
+    }
+    if is_placed && !plan.emergency {
+        let channel = trunk::Slot { scope: transferor.scope(), side: trunk::Side::Egress };
+        for target in plan.targets.iter_mut().filter(|target| target.party.trunk() != transferor.trunk()) {
+            if target.slots.iter().all(|slot| slot.scope != channel.scope) {
+                target.slots.push(channel.clone());
+            }
+        }
     }
 }
 

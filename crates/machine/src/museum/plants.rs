@@ -80,6 +80,11 @@ pub static PLANTS: &[Plant] = &[
     ),
     plant("limit-passed-by-one", "one call more than the limit is admitted", "I-1"),
     plant("limit-reached-too-early", "the last slot is never given", "I-2").within("--busy"),
+    plant("paid-legs-unlimited", "legs to carriers take no slot of `limits.paid_legs`", "I-1")
+        .within("--busy"),
+    plant("second-too-short", "`limits.per_second` counts a tenth of a second", "I-1").within("--busy"),
+    plant("gateway-rate-ignored", "a gateway's rate limits refuse nothing", "futel/asteriskserver#212")
+        .within("--busy"),
     plant("lowered-limit-drops-calls", "a limit lowered below its use ends calls", "I-6"),
     plant("call-counted-twice", "a call counts twice in its trunk's rate windows", "OpenSIPS/opensips#2900"),
     plant(
@@ -360,6 +365,7 @@ pub static PLANTS: &[Plant] = &[
         .within("--only shard-split --busy"),
     of_shards("shard-gone-with-its-calls", "a shard that is closed is gone at once", "I-8"),
     of_shards("shard-calls-uncounted", "calls of shards count in no window", "I-1"),
+    of_shards("shard-gateway-calls-uncounted", "calls of shards count in no window of a gateway", "I-1"),
     plant("cdr-from-both-groups", "a call that both groups end leaves two records", "I-28")
         .within("--only shard-split --busy"),
     plant("late-call-rings-too", "a call that comes late from a shard rings beside its repetition", "I-13")

@@ -164,6 +164,10 @@ impl Bindings for Located {
         self.cluster.read(|state| state.deleted_parties(call::CallId(call)).to_vec())
     }
 
+    fn passes_channels(&self) -> bool {
+        self.cluster.read(|state| state.version().passes_channels())
+    }
+
     fn records_events(&self) -> bool {
         self.cluster.read(|state| state.version().records_events())
     }

@@ -5,7 +5,7 @@ use crate::declare::{TextKind, settings};
 use crate::words::words;
 
 settings! {
-    /// Exact over the whole cluster. None: no limit.
+    /// Exact over the whole cluster: [limits](../billing/limits.md). None: no limit.
     Limits {
         /// Calls at once, in and out. A call between two numbers of the trunk takes `hairpin` of them.
         1 concurrent: Option<u32> = None, AtGatewayTop;
@@ -21,8 +21,12 @@ settings! {
         6 hairpin: u8 = 2, Within(1, 2);
         /// `check` warns where `concurrent` is less than twice this.
         7 expected_peak: Option<u32> = None, Any;
-        /// Whether calls to it count towards `per_minute`, `per_hour`, `per_day` and `per_week`, and are refused by them.
+        /// Whether calls to it count towards `per_second` to `per_week`, and are refused by them.
         8 count_incoming: bool = true, Any, since 14;
+        /// Calls in any second.
+        9 per_second: Option<u32> = None, Any, since 16;
+        /// Legs to carriers at once that it starts by dialling, transfer or API. Emergency calls and failover don't count.
+        10 paid_legs: Option<u32> = None, Any, since 16;
     }
 }
 

@@ -258,8 +258,11 @@ impl Dialer {
     }
 
     /// Proposes an attempt.
-    pub fn propose(&mut self, cx: &mut Scope, attempt: Attempt) {
+    pub fn propose(&mut self, cx: &mut Scope, mut attempt: Attempt) {
         assert!(self.is_calling(cx), "only a dialer that is calling makes an attempt");
+        if !self.admit.emergency {
+            cx.resources().gate().limit_paid_legs(&self.admit.party, &mut attempt.onward);
+        }
         self.onward = Some(attempt.admit(&self.admit));
         self.session_expires = attempt.session_expires;
         self.challenge.clone_from(&attempt.challenge);
