@@ -96,7 +96,9 @@ impl Resolve for Asking {
         let mut records = Records::default();
         let mut after = Duration::ZERO;
         match (question.kind, question.name.strip_prefix("_sip._udp.")) {
-            (RecordKind::Address, _) => (after, records.addresses) = self.0.answer(&question.name),
+            (RecordKind::Address | RecordKind::Host, _) => {
+                (after, records.addresses) = self.0.answer(&question.name)
+            }
             // Each callee's host is the only one of its domain; by TCP it is called without SRV.
             (RecordKind::Srv, Some(host)) if callee_of(host).is_some() => {
                 records.srv = vec![Srv { priority: 0, weight: 0, port: 5060, host: host.to_owned() }];

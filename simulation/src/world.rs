@@ -150,15 +150,17 @@ impl World {
         let services = NodeServices::new(self.services.clone(), spawn.clone(), config);
         let relay = Arc::new(MemoryRelay::start(self, services.clone(), &spawn, config));
         let thread = |_| Arc::new(LateThread::new(spawn.clone(), self.chance.fork())) as Arc<dyn Spawn>;
+        let threads = (1..self.threads).map(thread).collect();
+        let spawn = Arc::new(spawn);
         node::World {
-            threads: (1..self.threads).map(thread).collect(),
+            threads,
+            resolver: node::world::Resolver::new(self.resolve.clone(), clock.clone(), spawn.clone()),
             clock: clock.clone(),
             entropy: Arc::new(SeededEntropy::new(self.chance.fork())),
-            spawn: Arc::new(spawn),
+            spawn,
             network: Arc::new(MemoryNetwork { wire: self.wire.clone(), life: life.clone() }),
             disk: Arc::new(disk.clone()),
             relay,
-            resolve: self.resolve.clone(),
             documents: Some(Arc::new(services)),
             frames,
             addresses: self.addresses(clock, life),

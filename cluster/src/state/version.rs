@@ -122,7 +122,8 @@ gates! {
         keeps_payers,
         /// Whether the live calls of a deleted trunk or gateway keep it.
         keeps_deleted_parties,
-        /// Whether a call's record can have its events, the order of an attempt, and the SDP that a flow's targets are offered.
+        /// Whether a call's record can have its events, the order of an attempt, the host of a challenge, and the SDP that a
+        /// flow's targets are offered.
         records_events,
         /// Whether the homes and calls of a lost node go to a node that can't carry calls only if no other is left.
         avoids_impaired_nodes,

@@ -75,7 +75,7 @@ frozen! { Attempt = record::Attempt {
 
 frozen! { Challenged = record::Challenged {
     by_proxy: bool, realm: String, nonce: String, algorithm: Option<String>, opaque: Option<String>, counts: bool, answers: u8
-} }
+} + host }
 
 frozen! { DialogState = dialog::DialogState {
     role: Role, confirmed: bool, secure: bool, call_id: Arc<str>, local_tag: Arc<str>, remote_tag: Arc<str>, local: Arc<str>,

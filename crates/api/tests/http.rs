@@ -86,7 +86,7 @@ impl Bench {
         };
         let bound = api::bind(options).expect("a free port");
         let mut world = World::system(clock, Arc::new(disk), Arc::new(relay));
-        world.resolve = Arc::new(Zone);
+        world.resolver = node::world::Resolver::new(Arc::new(Zone), world.clock.clone(), world.spawn.clone());
         let listen = vec![(Transport::Udp, "127.0.0.1:0".parse().expect("literal"))];
         let tenant_networks =
             ["127.0.0.0/28", "192.0.2.8/32"].map(|it| it.parse().expect("literal")).to_vec();

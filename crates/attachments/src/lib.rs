@@ -14,7 +14,7 @@ mod upload_thread;
 use std::io;
 use std::sync::Arc;
 
-use env::{Attachment, AttachmentServices, Consumer, Feedback};
+use env::{Attachment, AttachmentServices, Consumer, Feedback, Hosts};
 use ipnet::IpNet;
 
 pub use assembly::join_parts;
@@ -37,9 +37,10 @@ impl Services {
     pub fn start(
         authorities: &[u8],
         allowed: Vec<IpNet>,
+        hosts: Arc<dyn Hosts>,
         recordings: Option<Arc<Recordings>>,
     ) -> io::Result<Services> {
-        Ok(Services { streams: stream::Streams::start(authorities, allowed)?, recordings })
+        Ok(Services { streams: stream::Streams::start(authorities, allowed, hosts)?, recordings })
     }
 }
 

@@ -1,12 +1,13 @@
 //! The client of a WebSocket in Twilio's Media Streams format.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use env::{AttachmentEvent, AttachmentOutput, BotCommand, Consumer, Feedback, MediaStream, RelaySide};
+use env::{AttachmentEvent, AttachmentOutput, BotCommand, Consumer, Feedback, Hosts, MediaStream, RelaySide};
 use futures::{SinkExt as _, StreamExt as _};
 use ipnet::IpNet;
 use rustls::pki_types::pem::PemObject as _;
@@ -26,6 +27,7 @@ pub(crate) struct Streams {
     runtime: tokio::runtime::Handle,
     tls: TlsConnector,
     allowed: Arc<[IpNet]>,
+    hosts: Arc<dyn Hosts>,
 }
 
 trait Connection: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -33,7 +35,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Connection for T {}
 type Socket = WebSocketStream<Box<dyn Connection>>;
 
 impl Streams {
-    pub fn start(authorities: &[u8], allowed: Vec<IpNet>) -> io::Result<Streams> {
+    pub fn start(authorities: &[u8], allowed: Vec<IpNet>, hosts: Arc<dyn Hosts>) -> io::Result<Streams> {
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities).flatten());
         let config =
@@ -45,15 +47,16 @@ impl Streams {
         std::thread::Builder::new()
             .name("streams".into())
             .spawn(move || runtime.block_on(std::future::pending::<()>()))?;
-        Ok(Streams { runtime: handle, tls, allowed: allowed.into() })
+        Ok(Streams { runtime: handle, tls, allowed: allowed.into(), hosts })
     }
 
     pub fn open(&self, stream: MediaStream, feedback: Arc<dyn Feedback>) -> Box<dyn Consumer> {
         let ((sender, outputs), tls, allowed) =
             (mpsc::channel(QUEUED_MAX), self.tls.clone(), self.allowed.clone());
+        let hosts = self.hosts.clone();
         self.runtime.spawn(async move {
             let mut client = Client { stream, feedback, outputs, sequence: 0, chunks: [0; 2] };
-            let result = match timeout(CONNECT, connect(&client.stream, tls, &allowed)).await {
+            let result = match timeout(CONNECT, connect(&client.stream, tls, &allowed, &*hosts)).await {
                 Ok(Ok(socket)) => client.run(socket).await,
                 Ok(Err(why)) => Err(why),
                 Err(_) => Err("timeout"),
@@ -76,7 +79,12 @@ impl Consumer for Queue {
     }
 }
 
-async fn connect(stream: &MediaStream, tls: TlsConnector, allowed: &[IpNet]) -> Result<Socket, &'static str> {
+async fn connect(
+    stream: &MediaStream,
+    tls: TlsConnector,
+    allowed: &[IpNet],
+    hosts: &dyn Hosts,
+) -> Result<Socket, &'static str> {
     let mut request = stream.url.as_str().into_client_request().map_err(|_| "bad-url")?;
     let (uri, is_secure) = (request.uri().clone(), stream.url.starts_with("wss:"));
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
@@ -86,7 +94,7 @@ async fn connect(stream: &MediaStream, tls: TlsConnector, allowed: &[IpNet]) -> 
     }
     let port = uri.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
     let found: Vec<_> =
-        tokio::net::lookup_host((host.as_str(), port)).await.map_err(|_| "unreachable")?.collect();
+        hosts.addresses(&host).await.into_iter().map(|address| SocketAddr::new(address, port)).collect();
     if stream.is_restricted && !found.iter().all(|it| trunk::may_reach(it.ip(), allowed)) {
         return Err("private-address");
     }

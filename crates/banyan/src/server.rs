@@ -15,7 +15,10 @@ use node::disk::FileDisk;
 use node::relay::{SocketRelay, Sound};
 use node::world::archive::{self, Limits};
 use node::world::records::Keeper as Records;
-use node::world::{CallThread, SystemEntropy, SystemNetwork, SystemResolve, Web, World, raise_open_files};
+use node::world::{
+    CallThread, Resolver, SystemEntropy, SystemNetwork, SystemResolve, TokioSpawn, Web, World,
+    raise_open_files,
+};
 use node::{ClusterConfig, Node, NodeConfig, NodeHandle, OverloadLimits, SystemClock};
 use sinks::Deliveries;
 use sinks::otlp::{Collector, Traces};
@@ -581,9 +584,13 @@ pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfi
     let relay = relay.with_floating(floating.clone()).with_prompts(file.prompts());
     let relay = relay.with_traffic_class(file.media.dscp.traffic_class());
     let (authorities, allowed) = (crate::tls::system(), &file.media.tenant_networks);
+    let servers = Arc::new(SystemResolve::by(file.sip.dns.clone()));
+    let resolver = Resolver::new(servers, clock.clone(), Arc::new(TokioSpawn::new(clock.clone())));
+    let names: Arc<dyn env::Hosts> = Arc::new(resolver.clone());
     let services = attachments::Services::start(
         &authorities,
         allowed.clone(),
+        names.clone(),
         config.and_then(|it| it.recordings.clone()),
     )
     .map_err(|error| Failure::No(format!("cannot start the thread for streams: {error}")))?;
@@ -596,9 +603,9 @@ pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfi
     let mut world = World::system(clock, Arc::new(disk), relay);
     let network = SystemNetwork::with_floating(floating).with_traffic_class(file.sip.dscp.traffic_class());
     world.network = Arc::new(network);
-    world.resolve = Arc::new(SystemResolve::by(file.sip.dns.clone()));
+    world.resolver = resolver;
     let hosts = file.sip.stir.as_ref().map(|stir| stir.hosts.clone()).unwrap_or_default();
-    world.documents = Some(Arc::new(Web::new(&authorities, hosts).with_tenant_networks(allowed.clone())));
+    world.documents = Some(Arc::new(Web::new(&authorities, hosts, allowed.clone(), &names)));
     Ok(world)
 }
 

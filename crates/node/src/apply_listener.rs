@@ -139,7 +139,10 @@ impl FrameSink for ApplyListener {
 
     fn asked(&self, from: NodeId, bytes: Vec<u8>) {
         let Some(parts) = self.parts() else { return };
-        if !parts.refusals.asked(from, &bytes) && !parts.calls.common.failed_hosts.receive(&bytes) {
+        let is_handled = parts.refusals.asked(from, &bytes)
+            || parts.calls.common.failed_hosts.receive(&bytes)
+            || parts.shared_names.receive(&bytes);
+        if !is_handled {
             parts.reporter.asked(from, &bytes);
         }
     }

@@ -27,7 +27,9 @@ use crate::sip::client_request::ClientRequests;
 use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::forwarding::Forwarding;
 use crate::sip::locator::Locator;
+use crate::sip::silent_contacts::SilentContacts;
 use crate::sip::response_cache::ResponseCache;
+use crate::sip::shared_names::SharedNames;
 use crate::sip::source_names::SourceNames;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
@@ -61,6 +63,7 @@ pub(crate) struct Parts {
     pub(crate) reporter: Arc<Reporter>,
     pub(crate) refusals: Refusals,
     pub(crate) unmatched: Unmatched,
+    pub(crate) shared_names: SharedNames,
     pub(crate) numbers: Arc<NumberLookups>,
     /// Notified when an operator has removed this node.
     pub(crate) removed: Notify,
@@ -105,6 +108,7 @@ impl Parts {
         let reporter = Arc::new(Reporter::new(site.clone(), calls.clone(), keeper.clone()));
         let refusals = Refusals::new(site.clone());
         Parts {
+            shared_names: SharedNames::new(site.clone()),
             site,
             seal,
             signing,
@@ -161,7 +165,7 @@ impl Base {
         let transport = Arc::new(transport);
         let responses = Arc::new(ResponseCache::new(site.config.times.give_up()));
         let responder = Arc::new(Responder::new(site.clone(), transport.clone(), responses.clone()));
-        let locator = Arc::new(Locator::new(site.clone()));
+        let locator = Arc::new(Locator::new(site.clone(), site.world.resolver.clone()));
         let requests = Arc::new(ClientRequests::new(site.clone(), transport.clone()));
         let emergencies = Arc::new(EmergencyCalls::new(site.clone(), homes.clone()));
         let common = Common {
@@ -174,7 +178,8 @@ impl Base {
             sessions: MediaSessions::default(),
             directory: Mutex::default(),
             failed_hosts: Arc::new(FailedHosts::new(site.clone())),
-            reconnections: Arc::default(),
+            silent_contacts: Arc::new(SilentContacts::new(site.world.clock.clone())),
+reconnections: Arc::default(),
             resting: ExpiringAddresses::new(site.world.clock.clone()),
         };
         let calls = Arc::new(Dispatcher::new(&site, common, &transport));

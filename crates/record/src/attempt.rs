@@ -1,5 +1,6 @@
 //! The egress INVITEs of a call, with their challenges, early dialogs and results.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,7 +8,7 @@ use dialog::DialogState;
 use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::Target;
+use trunk::{Target, Transport};
 
 use crate::Admit;
 
@@ -88,6 +89,9 @@ pub struct Challenged {
     /// the earlier ones with the same nonce.
     #[serde(index = 7)]
     pub answers: u8,
+    /// The host that sent it, if a name led there: only that host knows the nonce. Since version 16.
+    #[serde(index = 8, skip_serializing_if = "Option::is_none")]
+    pub host: Option<(Transport, SocketAddr)>,
 }
 
 impl Challenged {

@@ -50,6 +50,11 @@ pub trait Bindings: Debug + Send + Sync {
         false
     }
 
+    /// Whether the host of a redirect's Contact has not responded to an INVITE, nor to a probe since.
+    fn is_silent(&self, _host: crate::Hop) -> bool {
+        false
+    }
+
     /// Whether a TCP connection to an address may succeed; not, where one has just failed.
     fn takes_tcp(&self, _address: SocketAddr) -> bool {
         true
@@ -111,7 +116,7 @@ pub trait Bindings: Debug + Send + Sync {
         Vec::new()
     }
 
-    /// Whether every node reads the events, the order and the offer that version 16 adds to a call's record.
+    /// Whether every node reads the events, the order, the offer and the challenging host that version 16 adds to a call's record.
     fn records_events(&self) -> bool {
         true
     }

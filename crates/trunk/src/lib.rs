@@ -109,7 +109,7 @@ pub use index::{Hosts, TlsIdentities, TrunkTargets};
 pub use locate::{Hop, Question, Records, Wanted};
 pub use money::UnitPrice;
 pub use name::{Name, NameError};
-pub use names::{Answer, Names};
+pub use names::{Answer, Cached, Names};
 pub use number::{clipped, compact, escape as escaped, international, is_extension, is_toll_free};
 pub use number_filter::NumberFilter;
 pub use outbound::{NumberIn, is_number, is_parameter, split_uri};

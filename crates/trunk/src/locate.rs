@@ -20,6 +20,8 @@ pub enum RecordKind {
     Srv,
     /// A and AAAA.
     Address,
+    /// The addresses of a host in a URL. A name that DNS lacks may be a short one, or known only to the system.
+    Host,
 }
 
 /// A DNS query.

@@ -16,6 +16,19 @@ pub enum Answer {
     Failed,
 }
 
+/// What the cache has for a question.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Cached {
+    /// Records within their TTL, or stale ones while a query is in flight or has just failed.
+    Usable(Records),
+    /// A query is due. These stale records may be used if it is slow.
+    Expired(Records),
+    /// A query is due, but one has failed recently: use these stale records without waiting for it.
+    Failing(Records),
+    /// Only a query can tell.
+    Unknown,
+}
+
 /// Cached DNS responses.
 #[derive(Debug, Default)]
 pub struct Names {
@@ -24,8 +37,12 @@ pub struct Names {
 
 #[derive(Debug)]
 struct Known {
-    records: Records,
+    /// `None` if no server has ever responded.
+    records: Option<Records>,
+    /// No query is due before this.
     until: Instant,
+    /// When the last query failed, if it did.
+    failed_at: Option<Instant>,
 }
 
 /// The cache size. The entry that expires first is evicted first.
@@ -34,34 +51,42 @@ const NAMES_MAX: usize = 4_096;
 const TTL_MIN: Duration = Duration::from_secs(1);
 /// The upper bound on a TTL.
 const TTL_MAX: Duration = Duration::from_secs(86_400);
-/// While a query is in flight, other lookups get the stale response for at most this long.
-const ASKING: Duration = Duration::from_secs(2);
-/// The retry interval after servers did not respond.
+/// The time between two queries for stale records, unless one succeeds.
 const AGAIN: Duration = Duration::from_secs(5);
+/// How long after a failure no look-up waits for a query: the failure recheck timer of RFC 8767 §5.
+const RECHECK: Duration = Duration::from_secs(30);
 
 impl Names {
-    /// The cached records; `None` if the caller must send a query.
-    pub fn look(&mut self, now: Instant, question: &Question) -> Option<Records> {
-        let known = self.known.get_mut(question)?;
+    /// Looks a question up. If a query is due, the caller must send it.
+    pub fn look(&mut self, now: Instant, question: &Question) -> Cached {
+        let Some(known) = self.known.get_mut(question) else { return Cached::Unknown };
         if known.until > now {
-            return Some(known.records.clone());
+            return Cached::Usable(known.records.clone().unwrap_or_default());
         }
-        known.until = now + ASKING;
-        None
+        let Some(stale) = known.records.clone() else { return Cached::Unknown };
+        known.until = now + AGAIN;
+        if known.failed_at.is_some_and(|at| now.since(at) < RECHECK) {
+            Cached::Failing(stale)
+        } else {
+            Cached::Expired(stale)
+        }
     }
 
     /// Caches the result of a query and returns the records to use.
-    pub fn heard(&mut self, now: Instant, question: &Question, answer: Answer) -> Records {
-        let (records, good_for) = match answer {
-            Answer::Said(records, ttl) => (records, ttl.clamp(TTL_MIN, TTL_MAX)),
+    pub fn insert(&mut self, now: Instant, question: &Question, answer: Answer) -> Records {
+        let known = match answer {
+            Answer::Said(records, ttl) => {
+                Known { records: Some(records), until: now + ttl.clamp(TTL_MIN, TTL_MAX), failed_at: None }
+            }
             Answer::Failed => {
-                let last = self.known.get(question).map(|it| it.records.clone()).unwrap_or_default();
-                let good_for = if last == Records::default() { TTL_MIN } else { AGAIN };
-                (last, good_for)
+                let records = self.known.get(question).and_then(|known| known.records.clone());
+                let pause = if records.is_some() { AGAIN } else { TTL_MIN };
+                Known { records, until: now + pause, failed_at: Some(now) }
             }
         };
+        let records = known.records.clone().unwrap_or_default();
         self.make_room(question);
-        self.known.insert(question.clone(), Known { records: records.clone(), until: now + good_for });
+        self.known.insert(question.clone(), known);
         records
     }
 
@@ -100,52 +125,63 @@ mod tests {
     #[test]
     fn an_answer_is_good_as_long_as_its_ttl_and_not_longer() {
         let (mut names, a) = (Names::default(), question("a"));
-        assert_eq!(names.look(at(0), &a), None);
-        assert_eq!(names.heard(at(0), &a, said(1, 60)), records(1));
-        assert_eq!(names.look(at(59_999), &a), Some(records(1)));
-        assert_eq!(names.look(at(60_000), &a), None);
-        assert_eq!(names.heard(at(60_000), &a, said(2, 60)), records(2));
+        assert_eq!(names.look(at(0), &a), Cached::Unknown);
+        assert_eq!(names.insert(at(0), &a, said(1, 60)), records(1));
+        assert_eq!(names.look(at(59_999), &a), Cached::Usable(records(1)));
+        assert_eq!(names.look(at(60_000), &a), Cached::Expired(records(1)));
+        assert_eq!(names.insert(at(60_000), &a, said(2, 60)), records(2));
         // Negative responses are cached too (RFC 2308).
         let b = question("b");
-        names.heard(at(0), &b, Answer::Said(Records::default(), Duration::from_secs(5)));
-        assert_eq!(names.look(at(4_000), &b), Some(Records::default()));
-        assert_eq!(names.look(at(5_000), &b), None);
+        names.insert(at(0), &b, Answer::Said(Records::default(), Duration::from_secs(5)));
+        assert_eq!(names.look(at(4_000), &b), Cached::Usable(Records::default()));
+        assert_eq!(names.look(at(5_000), &b), Cached::Expired(Records::default()));
     }
 
     #[test]
     fn a_ttl_of_zero_is_a_second_and_one_of_years_a_day() {
         let (mut names, a) = (Names::default(), question("a"));
-        names.heard(at(0), &a, said(1, 0));
-        assert!(names.look(at(999), &a).is_some() && names.look(at(1_000), &a).is_none());
-        names.heard(at(0), &a, said(1, 1_000_000));
-        assert!(names.look(at(86_400_000), &a).is_none());
+        names.insert(at(0), &a, said(1, 0));
+        assert_eq!(names.look(at(999), &a), Cached::Usable(records(1)));
+        assert_eq!(names.look(at(1_000), &a), Cached::Expired(records(1)));
+        names.insert(at(0), &a, said(1, 1_000_000));
+        assert_eq!(names.look(at(86_400_000), &a), Cached::Expired(records(1)));
     }
 
     #[test]
     fn the_last_answer_stays_while_no_server_answers() {
         let (mut names, a) = (Names::default(), question("a"));
-        names.heard(at(0), &a, said(1, 1));
-        assert_eq!(names.look(at(1_000), &a), None);
+        names.insert(at(0), &a, said(1, 1));
+        assert_eq!(names.look(at(1_000), &a), Cached::Expired(records(1)));
         // One lookup sends the query; concurrent lookups do not wait.
-        assert_eq!(names.look(at(1_500), &a), Some(records(1)));
-        assert_eq!(names.heard(at(2_000), &a, Answer::Failed), records(1));
-        assert_eq!(names.look(at(6_999), &a), Some(records(1)));
-        assert_eq!(names.look(at(7_000), &a), None);
-        assert_eq!(names.heard(at(7_000), &a, said(2, 1)), records(2));
+        assert_eq!(names.look(at(1_500), &a), Cached::Usable(records(1)));
+        assert_eq!(names.insert(at(2_000), &a, Answer::Failed), records(1));
+        assert_eq!(names.look(at(6_999), &a), Cached::Usable(records(1)));
+        assert_eq!(names.look(at(7_000), &a), Cached::Failing(records(1)));
+        assert_eq!(names.insert(at(7_000), &a, said(2, 1)), records(2));
         // A name that never resolved has no records, and is queried again soon.
         let b = question("b");
-        assert_eq!(names.heard(at(0), &b, Answer::Failed), Records::default());
-        assert_eq!(names.look(at(1_000), &b), None);
+        assert_eq!(names.insert(at(0), &b, Answer::Failed), Records::default());
+        assert_eq!(names.look(at(1_000), &b), Cached::Unknown);
+    }
+
+    /// RFC 8767 §5.
+    #[test]
+    fn a_look_up_waits_again_30_s_after_a_failure() {
+        let (mut names, a) = (Names::default(), question("a"));
+        names.insert(at(0), &a, said(1, 1));
+        names.insert(at(3_000), &a, Answer::Failed);
+        assert_eq!(names.look(at(32_999), &a), Cached::Failing(records(1)));
+        assert_eq!(names.look(at(38_000), &a), Cached::Expired(records(1)));
     }
 
     #[test]
     fn there_are_never_more_names_than_there_is_room_for() {
         let mut names = Names::default();
         for n in 0..NAMES_MAX + 10 {
-            names.heard(at(n as u64), &question(&n.to_string()), said(1, 60));
+            names.insert(at(n as u64), &question(&n.to_string()), said(1, 60));
         }
         assert_eq!(names.known.len(), NAMES_MAX);
-        assert!(names.look(at(1), &question("5")).is_none());
-        assert!(names.look(at(1), &question("100")).is_some());
+        assert_eq!(names.look(at(1), &question("5")), Cached::Unknown);
+        assert_eq!(names.look(at(1), &question("100")), Cached::Usable(records(1)));
     }
 }

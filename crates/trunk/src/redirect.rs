@@ -19,7 +19,7 @@ pub struct Offered {
     pub uri: String,
     /// Its user, still escaped; empty where it has none.
     pub user: String,
-    /// The host.
+    /// The destination: its `maddr`, else its host.
     pub host: Host,
     /// The port, where it names one.
     pub port: Option<u16>,
@@ -29,6 +29,8 @@ pub struct Offered {
     pub q: u16,
     /// The header fields inside it that may pass from one leg to another, unescaped (RFC 3261 §19.1.1).
     pub headers: Vec<(String, String)>,
+    /// The names of its other header fields.
+    pub dropped: Vec<String>,
 }
 
 /// The redirect that added a target to a call's plan.

@@ -85,7 +85,7 @@ impl Resolve for Outside {
         let all = state.names.get(&question.name).cloned().unwrap_or_default();
         let mut found = Records::default();
         match question.kind {
-            RecordKind::Address => {
+            RecordKind::Address | RecordKind::Host => {
                 found.addresses = question.name.parse().map_or(all.addresses, |ip| vec![ip])
             }
             RecordKind::Srv => found.srv = all.srv,

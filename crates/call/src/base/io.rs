@@ -255,6 +255,13 @@ pub enum Event {
     Rests(SocketAddr, u32),
     /// A carrier's host has failed an INVITE, so it may have lost our registration.
     HostFailed(SocketAddr, HostFailure),
+    /// The host of a redirect's Contact has not responded to an INVITE.
+    ContactSilent {
+        /// The host.
+        host: Hop,
+        /// Whether its party may be sent OPTIONS.
+        is_probed: bool,
+    },
     /// A registered peer whose connection is lost has sent a request on another.
     Reconnected {
         /// The source of its lost connection.

@@ -165,6 +165,13 @@ impl Call {
         {
             cx.report(Event::HostFailed(invite.flow().remote, failure));
         }
+        if let (Some(HostFailure::Silent), Some(invite)) = (failure, dialer.invite())
+            && dialer.is_at_contact()
+        {
+            let host = trunk::Hop { transport: invite.flow().transport, address: invite.flow().remote };
+            let is_probed = cx.settings(Side::Egress).is_some_and(|settings| !settings.probe.interval.is_zero());
+            cx.report(Event::ContactSilent { host, is_probed });
+        }
         if is_cancelled {
             return self.conclude_as_cancelled();
         }

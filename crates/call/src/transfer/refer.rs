@@ -139,7 +139,7 @@ impl Transferring<'_> {
         };
         let mut lines =
             header_lines(refer, |it| passage.lets(it) && !is_refer_to(it) && !is_of_refer(it.name));
-        for (name, value) in crate::wire::redirect::embedded(&uri) {
+        for (name, value) in crate::wire::redirect::embedded(&uri).fields {
             let is_data =
                 name.eq_ignore_ascii_case("User-to-User") || name.to_ascii_lowercase().starts_with("x-");
             if is_data {

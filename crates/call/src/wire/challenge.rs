@@ -140,6 +140,7 @@ pub(crate) fn read(line: &Credentials<'_>, by_proxy: bool) -> Option<Challenged>
         opaque: text(b"opaque"),
         counts,
         answers: 1,
+        host: None,
     })
 }
 

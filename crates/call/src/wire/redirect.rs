@@ -16,11 +16,11 @@ pub(crate) fn offered(response: &Message<'_>) -> Vec<Offered> {
 
 fn read(contact: &NameAddr<'_>) -> Option<Offered> {
     let uri = contact.parse_uri().ok().filter(|uri| uri.is_sip())?;
-    // It would go elsewhere than to the host that is judged (RFC 3261 §19.1.1).
-    if uri.param(b"maddr").is_some() {
-        return None;
-    }
     let host = str::from_utf8(uri.host).ok()?;
+    // `maddr` overrides the host as the destination (RFC 3261 §19.1.1, RFC 3263 §4).
+    let maddr = uri.param(b"maddr").map(decode);
+    let destination = str::from_utf8(maddr.as_deref().unwrap_or(uri.host)).ok()?;
+    Host::parse(host)?;
     let secure = uri.scheme == sip::Scheme::Sips;
     let transport = match uri.param(b"transport") {
         Some(word) => Transport::from_word(&str::from_utf8(word).ok()?.to_ascii_lowercase())?,
@@ -38,41 +38,66 @@ fn read(contact: &NameAddr<'_>) -> Option<Offered> {
         text.push_str(&format!(":{port}"));
     }
     // No Request-URI has header fields, or a method (RFC 3261 §19.1.1).
+    let mut has_maddr = false;
     for param in str::from_utf8(uri.params).ok()?.split(';').skip(1) {
-        if !param.split('=').next().is_some_and(|name| name.eq_ignore_ascii_case("method")) {
+        let name = decode(param.split('=').next().unwrap_or_default().as_bytes());
+        // A proxy might use another `maddr` than the one that is judged.
+        if name.eq_ignore_ascii_case(b"maddr") && (maddr.is_none() || std::mem::replace(&mut has_maddr, true)) {
+            return None;
+        }
+        if !name.eq_ignore_ascii_case(b"method") {
             text.push(';');
             text.push_str(param);
         }
     }
     let transport = if secure { Transport::Tls } else { transport };
+    let Embedded { fields, dropped } = embedded(&uri);
     Some(Offered {
         uri: text,
         user: user.to_owned(),
-        host: Host::parse(host)?,
+        host: Host::parse(destination)?,
         port: uri.port,
         transport,
         q: preference(contact),
-        headers: embedded(&uri),
+        headers: fields,
+ dropped,
     })
 }
 
-/// The header fields embedded in a URI that may be copied into our request: none that belongs to a dialog or a hop, or
-/// that identifies the caller (RFC 3261 §19.1.5).
-pub(crate) fn embedded(uri: &Uri<'_>) -> Vec<(String, String)> {
-    let text = |escaped: &[u8]| String::from_utf8(decode(escaped).into_owned()).ok();
-    let fields = uri.headers.unwrap_or_default().split(|byte| *byte == b'&').filter_map(|field| {
-        let equals = field.iter().position(|byte| *byte == b'=')?;
-        let (name, value) = field.split_at_checked(equals)?;
-        Some((text(name)?, text(value.get(1..)?)?))
-    });
-    let may_pass = |(name, value): &(String, String)| {
-        let is_name = !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
-        let is_short = name.len() + value.len() <= EMBEDDED_BYTES_MAX;
+/// The header fields inside a URI.
+#[derive(Default)]
+pub(crate) struct Embedded {
+    /// Those that may be copied into our request.
+    pub fields: Vec<(String, String)>,
+    /// The names of the others.
+    pub dropped: Vec<String>,
+}
+
+/// Reads the header fields of a URI. None may pass that belongs to a dialog or a hop, or that identifies the caller (RFC 3261
+/// §19.1.5).
+pub(crate) fn embedded(uri: &Uri<'_>) -> Embedded {
+    let text = |escaped: &str| String::from_utf8(decode(escaped.as_bytes()).into_owned()).ok();
+    let (mut embedded, mut bytes) = (Embedded::default(), 0);
+    for field in String::from_utf8_lossy(uri.headers.unwrap_or_default()).split('&') {
+        let Some((name, value)) = field.split_once('=') else { continue };
+        let is_token = |name: &String| {
+            !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+        };
+        let Some(name) = text(name).filter(is_token) else { continue };
         // `body` stands for the message's body, which is the caller's.
-        let is_body = name.eq_ignore_ascii_case("body");
-        is_name && is_short && !value.contains(char::is_control) && !is_hidden(name) && !is_body
-    };
-    fields.filter(may_pass).take(EMBEDDED_MAX).collect()
+        let is_allowed = !is_hidden(&name) && !name.eq_ignore_ascii_case("body");
+        let fits = |value: &str| {
+            embedded.fields.len() < EMBEDDED_MAX && bytes + name.len() + value.len() <= EMBEDDED_BYTES_MAX
+        };
+        match text(value) {
+            Some(value) if is_allowed && fits(&value) && !value.contains(char::is_control) => {
+                bytes += name.len() + value.len();
+                embedded.fields.push((name, value));
+            }
+            _ => embedded.dropped.push(name),
+        }
+    }
+    embedded
 }
 
 /// `q=`, in thousandths; what can't be read counts as absent (RFC 3261 §20.10).
@@ -83,9 +108,10 @@ fn preference(contact: &NameAddr<'_>) -> u16 {
 
 /// Most Contacts of one response that are looked at.
 const CONTACTS_MAX: usize = 32;
-/// Most header fields of one Contact that are honoured, and the longest: they are part of the call's record.
+/// Most header fields of one Contact that are honoured, and their total size: they are part of the call's record. A PASSporT
+/// has 500 to 1,500 bytes, and a forwarded call has several.
 const EMBEDDED_MAX: usize = 8;
-const EMBEDDED_BYTES_MAX: usize = 256;
+const EMBEDDED_BYTES_MAX: usize = 4_096;
 
 #[cfg(test)]
 mod tests {
@@ -138,6 +164,26 @@ mod tests {
         let headers: Vec<_> =
             found.iter().flat_map(|it| &it.headers).map(|(n, v)| (n.as_str(), v.as_str())).collect();
         assert_eq!(headers, [("Subject", "sales team"), ("X-Queue", "7")]);
+        assert_eq!(found[0].dropped, ["Route", "v", "From", "P-Asserted-Identity", "body", "X-Split"]);
+    }
+
+    #[test]
+    fn embedded_fields_pass_up_to_their_total_size() {
+        let (passport, rest) = ("p".repeat(1_500), "r".repeat(1_500));
+        let found = contacts(&format!("Contact: <sip:1@192.0.2.9?Identity={passport}&Identity={passport}&X-More={rest}&X-Last=1>\r\n"));
+        let names: Vec<_> = found[0].headers.iter().map(|(name, _)| name.as_str()).collect();
+        assert_eq!(names, ["Identity", "Identity", "X-Last"]);
+        assert_eq!(found[0].dropped, ["X-More"]);
+    }
+
+    /// RFC 3261 §19.1.1.
+    #[test]
+    fn maddr_is_the_destination_and_stays_in_the_request_uri() {
+        for (maddr, host) in [("192.0.2.7", "192.0.2.7"), ("PBX.example", "pbx.example"), ("[2001:db8::1]", "[2001:db8::1]")] {
+            let found = contacts(&format!("Contact: <sip:1@carrier.example:5070;MADDR={maddr}>\r\n"));
+            assert_eq!(found[0].uri, format!("sip:1@carrier.example:5070;MADDR={maddr}"));
+            assert_eq!((Some(found[0].host.clone()), found[0].port), (Host::parse(host), Some(5070)));
+        }
     }
 
     #[test]
@@ -145,7 +191,8 @@ mod tests {
         for line in [
             "Contact: *\r\n",
             "Contact: <tel:+31201234567>\r\n",
-            "Contact: <sip:1@192.0.2.9;maddr=10.0.0.1>\r\n",
+            "Contact: <sip:1@192.0.2.9;maddr=10.0.0.1;maddr=10.0.0.2>\r\n",
+"Contact: <sip:1@192.0.2.9;maddr=>\r\n",
             "Contact: <sip:1@192.0.2.9;transport=sctp>\r\n",
             "Contact: <sip:1@999.1.1.1>\r\n",
             "",

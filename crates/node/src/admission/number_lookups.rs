@@ -91,7 +91,7 @@ impl NumberLookups {
     }
 
     async fn ask_enum(&self, name: String, e164: &str) -> Result<(Listing, Duration), Arc<str>> {
-        match self.site.world.resolve.look_up(Question { name, kind: RecordKind::Naptr }).await {
+        match self.site.world.resolver.query_uncached(Question { name, kind: RecordKind::Naptr }).await {
             Answer::Said(records, ttl) => {
                 let listing = Listing::in_records(e164, &records.naptr);
                 Ok((listing.ok_or("the ENUM record has no usable routing number")?, ttl))

@@ -37,6 +37,7 @@ use crate::runtime::wheel::Wheel;
 use crate::sip::bindings::ExpiringAddresses;
 use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::locator::Locator;
+use crate::sip::silent_contacts::SilentContacts;
 use crate::sip::outlet::Outlet;
 use crate::sip::reconnections::Reconnections;
 use crate::sip::response_cache::ResponseCache;
@@ -58,6 +59,7 @@ pub(crate) struct Common {
     /// Hosts that have asked for a pause with Retry-After.
     pub(crate) resting: Arc<ExpiringAddresses>,
     pub(crate) failed_hosts: Arc<FailedHosts>,
+pub(crate) silent_contacts: Arc<SilentContacts>,
     pub(crate) reconnections: Arc<Reconnections>,
 }
 
@@ -236,7 +238,8 @@ impl Calls {
                 leaving.into_iter().for_each(|leaving| self.abandon(leaving));
             }
             Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
-            Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
+            Event::ContactSilent { host, is_probed } => self.common.silent_contacts.insert(host, is_probed),
+Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
             Event::Rests(host, seconds) => {
                 self.common.resting.note(host, Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX));
             }
@@ -442,6 +445,9 @@ fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         }
         Event::HostFailed(host, failure) => {
             tracing::debug!(call = %id, %host, ?failure, "a carrier's host has failed")
+        }
+        Event::ContactSilent { host, .. } => {
+            tracing::warn!(call = %id, host = %host.address, "a redirect's Contact does not respond, and calls will skip it");
         }
         Event::Reconnected { from, to } => {
             tracing::debug!(call = %id, %from, to = %to.remote, "a registered peer has another connection");

@@ -15,6 +15,7 @@ use trunk::{Bindings, Claims, Host, Name, Registered, Registration, SipTarget, T
 use crate::lock;
 use crate::sip::reconnections::Reconnections;
 use crate::sip::target_names::TargetNames;
+use crate::sip::silent_contacts::SilentContacts;
 use crate::site::Site;
 use crate::site::home_ports::HomePorts;
 
@@ -27,7 +28,8 @@ pub(crate) struct Located {
     pub(crate) undialled: Arc<ExpiringAddresses>,
     /// Hosts that have sent 503 with Retry-After.
     pub(crate) resting: Arc<ExpiringAddresses>,
-    pub(crate) reconnections: Arc<Reconnections>,
+    pub(crate) silent_contacts: Arc<SilentContacts>,
+pub(crate) reconnections: Arc<Reconnections>,
     pub(crate) network: Arc<dyn env::Network>,
     pub(crate) relay: Arc<dyn env::Relay>,
     pub(crate) ports: Arc<HomePorts>,
@@ -108,7 +110,11 @@ impl Bindings for Located {
         self.cluster.read(|state| state.demotion(gateway))
     }
 
-    fn rests(&self, address: SocketAddr) -> bool {
+    fn is_silent(&self, host: trunk::Hop) -> bool {
+ self.silent_contacts.contains(host)
+}
+
+fn rests(&self, address: SocketAddr) -> bool {
         self.resting.has(address)
     }
 

@@ -1,29 +1,29 @@
-//! Resolves names to hosts (RFC 3263), and caches the records for their TTL.
+//! Resolves names to hosts (RFC 3263).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use call::{Context, Flow};
 use futures::future::join_all;
-use trunk::{Hop, Question, Records, SipTarget, Transport, Wanted, locate};
+use trunk::{Hop, SipTarget, Transport, Wanted, locate};
 
-use crate::lock;
 use crate::site::Site;
 use crate::site::home::Home;
+use crate::world::Resolver;
 
 /// The maximum number of dependent queries: NAPTR, SRV, addresses, and again after a NAPTR order without results.
 const ROUNDS_MAX: usize = 6;
 
-/// Resolves names and caches the DNS answers.
+/// Finds the hosts of SIP targets.
 pub(crate) struct Locator {
     site: Arc<Site>,
-    names: Mutex<trunk::Names>,
+    resolver: Resolver,
 }
 
 impl Locator {
-    /// Creates it with an empty cache.
-    pub(crate) fn new(site: Arc<Site>) -> Locator {
-        Locator { site, names: Mutex::default() }
+    /// Creates it on a resolver.
+    pub(crate) fn new(site: Arc<Site>, resolver: Resolver) -> Locator {
+        Locator { site, resolver }
     }
 
     /// The hosts of a name in the order in which calls from a home try them; empty if it does not resolve. The host at
@@ -59,28 +59,19 @@ impl Locator {
     /// The hosts of a name over these transports.
     pub(crate) async fn servers(&self, wanted: &Wanted, may: &[Transport], draw: u64) -> Vec<Hop> {
         let mut known = BTreeMap::new();
+        let deadline = self.resolver.deadline();
         for _ in 0..ROUNDS_MAX {
             match locate::locate(wanted, may, draw, &known) {
                 Ok(hops) => return hops,
                 Err(missing) => {
-                    let asked = missing.into_iter().map(|question| self.ask_dns(question));
+                    let asked = missing.into_iter().map(|question| async move {
+                        (question.clone(), self.resolver.look_up(question, deadline).await)
+                    });
                     known.extend(join_all(asked).await);
                 }
             }
         }
         Vec::new()
-    }
-
-    pub(crate) async fn ask_dns(&self, question: Question) -> (Question, Records) {
-        let known = lock(&self.names).look(self.site.now(), &question);
-        let records = match known {
-            Some(records) => records,
-            None => {
-                let answer = self.site.world.resolve.look_up(question.clone()).await;
-                lock(&self.names).heard(self.site.now(), &question, answer)
-            }
-        };
-        (question, records)
     }
 
     /// The flows from a home to the hosts of a target.

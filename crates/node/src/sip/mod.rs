@@ -12,6 +12,8 @@ pub(crate) mod locator;
 pub(crate) mod outlet;
 pub(crate) mod reconnections;
 pub(crate) mod response_cache;
+pub(crate) mod shared_names;
+pub(crate) mod silent_contacts;
 pub(crate) mod source_names;
 pub(crate) mod stateless;
 pub(crate) mod target_names;

@@ -133,7 +133,8 @@ impl SourceNames {
     /// All addresses of a name: its own, and those of the servers that serve it (RFC 3263 §4).
     pub(crate) async fn addresses_of(&self, name: &str) -> Vec<IpAddr> {
         let question = Question { name: name.to_owned(), kind: RecordKind::Address };
-        let mut found = self.locator.ask_dns(question).await.1.addresses;
+        let resolver = &self.site.world.resolver;
+        let mut found = resolver.look_up(question, resolver.deadline()).await.addresses;
         let wanted = Wanted { host: name.to_owned(), port: None, transport: None, secure: false };
         let all = [Transport::Udp, Transport::Tcp, Transport::Tls];
         found.extend(self.locator.servers(&wanted, &all, 0).await.into_iter().map(|hop| hop.address.ip()));

@@ -38,7 +38,8 @@ struct Table {
 
 impl TargetNames {
     pub(crate) fn new(site: Arc<Site>) -> TargetNames {
-        TargetNames { locator: Locator::new(site.clone()), site, table: Mutex::default() }
+        let locator = Locator::new(site.clone(), site.world.resolver.with_own_cache());
+        TargetNames { locator, site, table: Mutex::default() }
     }
 
     /// The addresses as last resolved.

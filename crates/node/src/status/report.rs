@@ -71,7 +71,7 @@ struct NodeReports {
     commits: (SyncSample, SyncSample, Instant),
 }
 
-/// The kinds of query frames between nodes; `refusals.rs` and `failed_hosts.rs` have more.
+/// The kinds of query frames between nodes; `refusals.rs`, `failed_hosts.rs` and `shared_names.rs` have more.
 const REPORT: u8 = 0;
 const HANG_UP: u8 = 1;
 const DEPART: u8 = 2;

@@ -221,8 +221,15 @@ impl Session {
         self.site.cluster.read(|state| Some(state.down(target)?.since))
     }
 
-    /// Chooses among the hosts of the target: the one that has our binding, else the first that has not failed.
+    /// Chooses among the hosts of the target: the one that has challenged us, else the one that has our binding, else the first
+    /// that has not failed.
     pub(super) fn choose(&mut self, flows: &[Flow]) -> Option<Flow> {
+        // Only that host knows its nonce, whatever DNS says by now.
+        if let Some(last) = self.flow
+            && self.request.is_some_and(|request| request.answers)
+        {
+            return Some(flows.iter().find(|flow| flow.remote == last.remote).copied().unwrap_or(last));
+        }
         if flows.iter().all(|flow| self.failed_hosts.contains(&flow.remote)) {
             self.failed_hosts.retain(|host| flows.iter().all(|flow| flow.remote != *host));
         }

@@ -22,6 +22,7 @@ use super::probe::Probe;
 use super::services::{Examined, Services};
 use crate::lock;
 use crate::observe::metrics::{add, sub};
+use crate::sip::silent_contacts::SilentContacts;
 
 /// The trunks and gateways that have registrations or probes on this node.
 pub(crate) struct Trunks {
@@ -106,6 +107,19 @@ impl Trunks {
     /// Resolves a target and sends it OPTIONS now, whichever node probes it.
     pub(crate) async fn examine(&self, target: &SipTarget, party: Option<&trunk::Party>) -> Examined {
         self.services.examine(target, party).await
+    }
+
+    /// Sends the OPTIONS that are due to silent hosts behind redirect servers.
+    pub(crate) fn probe_contacts(&self, contacts: &Arc<SilentContacts>) {
+        for host in contacts.take_due() {
+            let (services, contacts) = (self.services.clone(), contacts.clone());
+            let target = trunk::SipTarget::at(trunk::Host::Ip(host.address.ip()), Some(host.address.port()), host.transport);
+            self.services.site().spawn("contact-probe", async move {
+                if services.examine(&target, None).await.status.is_some() {
+                    contacts.remove(host);
+                }
+            });
+        }
     }
 
     /// The actor of a party, if it has one.

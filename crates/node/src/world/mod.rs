@@ -5,6 +5,7 @@ pub(crate) mod clock;
 pub mod disk;
 mod network;
 mod resolve;
+mod resolver;
 mod runtime;
 mod tcp_reset;
 mod web;
@@ -14,7 +15,7 @@ use std::sync::Arc;
 
 use env::{Addresses, Clock, Disk, Entropy, Frames, Network, Relay, Spawn};
 
-use crate::{Documents, Resolve, SystemClock};
+use crate::{Documents, SystemClock};
 
 pub use crate::background::{archive, collector, interfaces, machine, records};
 pub(crate) use behind::free_behind_calls;
@@ -22,6 +23,7 @@ pub use behind::step_behind_calls;
 pub use network::SystemNetwork;
 pub(crate) use network::{bind_early, set_traffic_class};
 pub use resolve::SystemResolve;
+pub use resolver::Resolver;
 pub use runtime::{CallThread, SystemEntropy, TokioSpawn};
 pub use web::{Web, agent};
 
@@ -43,7 +45,7 @@ pub struct World {
     /// Media.
     pub relay: Arc<dyn Relay>,
     /// DNS.
-    pub resolve: Arc<dyn Resolve>,
+    pub resolver: Resolver,
     /// HTTP resources and files; `None` disables caller look-ups and signing.
     pub documents: Option<Arc<dyn Documents>>,
     /// The links to other nodes, if there are any.
@@ -55,14 +57,15 @@ pub struct World {
 impl World {
     /// The operating system, with this clock, disk and relay. Used inside a tokio runtime.
     pub fn system(clock: Arc<SystemClock>, disk: Arc<dyn Disk>, relay: Arc<dyn Relay>) -> World {
+        let spawn = Arc::new(TokioSpawn::new(clock.clone()));
         World {
-            spawn: Arc::new(TokioSpawn::new(clock.clone())),
+            resolver: Resolver::new(Arc::new(SystemResolve::default()), clock.clone(), spawn.clone()),
+            spawn,
             clock,
             entropy: Arc::new(SystemEntropy),
             network: Arc::new(SystemNetwork::default()),
             disk,
             relay,
-            resolve: Arc::new(SystemResolve::default()),
             threads: Vec::new(),
             documents: None,
             frames: None,

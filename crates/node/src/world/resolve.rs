@@ -1,11 +1,13 @@
 //! DNS through hickory: the servers of `/etc/resolv.conf` or of the node file, and `/etc/hosts`. Nothing is cached
-//! here; the node caches answers for their TTL.
+//! here; `resolver.rs` does that.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use env::BoxFuture;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
@@ -25,14 +27,14 @@ pub struct SystemResolve(Arc<Servers>);
 struct Servers {
     /// None: those of the system.
     at: Vec<SocketAddr>,
-    /// Created at the first query; `None` if the system's configuration can't be read.
-    resolver: OnceLock<Option<TokioResolver>>,
+    /// One for each server, created at the first query. A resolver for all would give up at the first error of any.
+    resolvers: OnceLock<Vec<TokioResolver>>,
 }
 
-/// The timeout of one round. All servers are queried at once, since they share this time, and there are two rounds.
+/// The timeout of one round. All servers are queried at once, and there are two rounds.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
-/// The maximum number of servers in `/etc/resolv.conf` (resolv.conf(5)).
-const SERVERS_MAX: usize = 3;
+/// The TTL of addresses that the system's resolver has found, and the longest that a host counts as unknown.
+const SYSTEM_TTL: Duration = Duration::from_secs(5);
 /// The TTL of a negative answer whose SOA gives none.
 const NEGATIVE: Duration = Duration::from_secs(30);
 /// The maximum TTL of a negative answer (RFC 2308 §5).
@@ -41,7 +43,7 @@ const NEGATIVE_MAX: Duration = Duration::from_secs(10_800);
 impl SystemResolve {
     /// Uses these servers, or the system's if the list is empty.
     pub fn by(servers: Vec<SocketAddr>) -> SystemResolve {
-        SystemResolve(Arc::new(Servers { at: servers, resolver: OnceLock::new() }))
+        SystemResolve(Arc::new(Servers { at: servers, resolvers: OnceLock::new() }))
     }
 }
 
@@ -49,16 +51,12 @@ impl Resolve for SystemResolve {
     fn look_up(&self, question: Question) -> BoxFuture<'static, Answer> {
         let servers = self.0.clone();
         Box::pin(async move {
-            let Some(resolver) = servers.resolver() else { return Answer::Failed };
             let Question { name, kind } = &question;
             let answer = match kind {
-                RecordKind::Naptr => one(resolver, name, RecordType::NAPTR).await,
-                RecordKind::Srv => one(resolver, name, RecordType::SRV).await,
-                RecordKind::Address => {
-                    let v4 = one(resolver, name, RecordType::A);
-                    let (v4, v6) = futures::join!(v4, one(resolver, name, RecordType::AAAA));
-                    both(v4, v6)
-                }
+                RecordKind::Naptr => servers.first_answer(name, RecordType::NAPTR).await,
+                RecordKind::Srv => servers.first_answer(name, RecordType::SRV).await,
+                RecordKind::Address => servers.addresses(name).await,
+                RecordKind::Host => servers.host(name).await,
             };
             if answer == Answer::Failed {
                 tracing::warn!(name, ?kind, "no name server answers");
@@ -69,31 +67,68 @@ impl Resolve for SystemResolve {
 }
 
 impl Servers {
-    fn resolver(&self) -> Option<&TokioResolver> {
-        self.resolver.get_or_init(|| self.make()).as_ref()
+    /// The first answer of any server. The error of one does not count while another may answer (RFC 1034 §5.3.3).
+    async fn first_answer(&self, name: &str, kind: RecordType) -> Answer {
+        let resolvers =
+            self.resolvers.get_or_init(|| self.configs().into_iter().filter_map(resolver).collect());
+        let mut answers: FuturesUnordered<_> =
+            resolvers.iter().map(|resolver| one(resolver, name, kind)).collect();
+        while let Some(answer) = answers.next().await {
+            if answer != Answer::Failed {
+                return answer;
+            }
+        }
+        Answer::Failed
     }
 
-    fn make(&self) -> Option<TokioResolver> {
-        let mut builder = if self.at.is_empty() {
-            match TokioResolver::builder_tokio() {
-                Ok(builder) => builder,
-                Err(error) => {
-                    tracing::warn!(%error, "the system's name servers can't be read: no name leads anywhere");
-                    return None;
-                }
-            }
-        } else {
-            let servers = self.at.iter().map(server).collect();
-            let config = ResolverConfig::from_name_servers(servers);
-            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
-        };
-        let options = builder.options_mut();
-        (options.cache_size, options.timeout) = (0, ROUND_TIMEOUT);
-        // The number of retries.
-        options.attempts = 1;
-        options.num_concurrent_reqs = SERVERS_MAX.max(self.at.len());
-        builder.build().ok()
+    async fn addresses(&self, name: &str) -> Answer {
+        let (v4, v6) =
+            futures::join!(self.first_answer(name, RecordType::A), self.first_answer(name, RecordType::AAAA));
+        both(v4, v6)
     }
+
+    /// The addresses of a URL's host. If the servers have none, the system's resolver is asked, with its search list.
+    async fn host(&self, name: &str) -> Answer {
+        let missing = match self.addresses(name).await {
+            Answer::Said(records, ttl) if !records.addresses.is_empty() => return Answer::Said(records, ttl),
+            Answer::Said(none, ttl) => Answer::Said(none, ttl.min(SYSTEM_TTL)),
+            // It would wait for the same servers, on a thread.
+            Answer::Failed if self.at.is_empty() => return Answer::Failed,
+            Answer::Failed => Answer::Failed,
+        };
+        match tokio::time::timeout(2 * ROUND_TIMEOUT, tokio::net::lookup_host((name, 0))).await {
+            Ok(Ok(found)) => {
+                let addresses = found.map(|address| address.ip()).collect();
+                Answer::Said(Records { addresses, ..Records::default() }, SYSTEM_TTL)
+            }
+            Ok(Err(_)) => missing,
+            Err(_) => Answer::Failed,
+        }
+    }
+
+    fn configs(&self) -> Vec<NameServerConfig> {
+        if !self.at.is_empty() {
+            return self.at.iter().map(server).collect();
+        }
+        match hickory_resolver::system_conf::read_system_conf() {
+            Ok((config, _)) => config.name_servers().to_vec(),
+            Err(error) => {
+                tracing::warn!(%error, "the system's name servers can't be read, so no name resolves: set sip.dns");
+                Vec::new()
+            }
+        }
+    }
+}
+
+fn resolver(server: NameServerConfig) -> Option<TokioResolver> {
+    let config = ResolverConfig::from_name_servers(vec![server]);
+    let mut builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+    let options = builder.options_mut();
+    options.cache_size = 0;
+    options.timeout = ROUND_TIMEOUT;
+    // The number of retries.
+    options.attempts = 1;
+    builder.build().ok()
 }
 
 fn server(at: &SocketAddr) -> NameServerConfig {

@@ -4,16 +4,17 @@
 use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::io::{self, Read as _};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use env::BoxFuture;
+use env::{BoxFuture, Hosts};
 use tokio::sync::Semaphore;
 use ureq::config::Config;
 use ureq::http::Uri;
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
-use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
+use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
 use ureq::{Agent, Error};
 
@@ -35,8 +36,14 @@ pub struct Web {
 }
 
 impl Web {
-    /// Trusts these CAs, in PEM form. The `hosts` may have private addresses even if a caller supplies the URL.
-    pub fn new(authorities: &[u8], hosts: Vec<String>) -> Web {
+    /// Trusts these CAs, in PEM form. The `hosts` may have private addresses even if a caller supplies the URL, and
+    /// the URLs of tenants may lead into `tenant_networks`.
+    pub fn new(
+        authorities: &[u8],
+        hosts: Vec<String>,
+        tenant_networks: Vec<IpNet>,
+        names: &Arc<dyn Hosts>,
+    ) -> Web {
         let roots = parse_pem(authorities).filter_map(|item| match item {
             Ok(PemItem::Certificate(certificate)) => Some(certificate),
             _ => None,
@@ -51,16 +58,21 @@ impl Web {
             .proxy(None)
             .user_agent("banyan")
             .build();
-        let public = Agent::with_parts(config.clone(), DefaultConnector::default(), PublicOnly::default());
-        let (tenants, threads) = (public.clone(), Arc::new(Semaphore::new(THREADS_MAX)));
-        Web { ours: config.into(), public, hosts, threads, tenants, lookups: Mutex::default() }
-    }
-
-    /// Lets the URLs of tenants lead into these networks, too.
-    pub fn with_tenant_networks(mut self, allowed: Vec<IpNet>) -> Web {
-        let resolver = PublicOnly { allowed: Some(allowed), ..PublicOnly::default() };
-        self.tenants = Agent::with_parts(self.ours.config().clone(), DefaultConnector::default(), resolver);
-        self
+        let agent = |reach| {
+            Agent::with_parts(
+                config.clone(),
+                DefaultConnector::default(),
+                Addresses { names: names.clone(), reach },
+            )
+        };
+        Web {
+            ours: agent(Reach::Any),
+            public: agent(Reach::Public),
+            tenants: agent(Reach::Tenant(tenant_networks)),
+            hosts,
+            threads: Arc::new(Semaphore::new(THREADS_MAX)),
+            lookups: Mutex::default(),
+        }
     }
 
     fn agent(&self, page: &Page) -> Agent {
@@ -155,31 +167,54 @@ pub fn agent(authorities: &[u8], patience: Duration) -> ureq::Agent {
     config.into()
 }
 
-/// A resolver that rejects hosts with private addresses.
-#[derive(Debug, Default)]
-struct PublicOnly {
-    resolver: DefaultResolver,
-    /// For the URLs of tenants: the private networks that the operator allows.
-    allowed: Option<Vec<IpNet>>,
+/// Resolves hosts by the node's resolver, and rejects those that have an address out of reach.
+struct Addresses {
+    names: Arc<dyn Hosts>,
+    reach: Reach,
 }
 
-impl Resolver for PublicOnly {
-    fn resolve(
-        &self,
-        uri: &Uri,
-        config: &Config,
-        timeout: NextTimeout,
-    ) -> Result<ResolvedSocketAddrs, Error> {
-        let found = self.resolver.resolve(uri, config, timeout)?;
-        if found.iter().all(|at| trunk::may_reach(at.ip(), self.allowed.as_deref().unwrap_or_default())) {
-            return Ok(found);
-        }
-        let host = uri.host().unwrap_or_default();
-        let setting = if self.allowed.is_some() { "media.tenant_networks" } else { "[sip.stir] hosts" };
-        Err(Error::Other(format!("{host} has a private address, and {setting} does not name it").into()))
+#[derive(Debug)]
+enum Reach {
+    Any,
+    Public,
+    /// Public addresses, and the private networks that the operator allows tenants.
+    Tenant(Vec<IpNet>),
+}
+
+impl std::fmt::Debug for Addresses {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.reach.fmt(f)
     }
 }
 
+impl Resolver for Addresses {
+    fn resolve(&self, uri: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
+        let host = uri.host().ok_or(Error::HostNotFound)?;
+        let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
+        // Each request runs on a blocking thread of the runtime.
+        let found = tokio::runtime::Handle::current().block_on(self.names.addresses(host));
+        let rule = match &self.reach {
+            Reach::Any => None,
+            Reach::Public => Some((&[][..], "[sip.stir] hosts")),
+            Reach::Tenant(networks) => Some((&networks[..], "media.tenant_networks")),
+        };
+        if let Some((allowed, setting)) = rule
+            && !found.iter().all(|address| trunk::may_reach(*address, allowed))
+        {
+            return Err(Error::Other(
+                format!("{host} has a private address, and {setting} does not name it").into(),
+            ));
+        }
+        let mut addresses = self.empty();
+        for address in found.into_iter().take(ADDRESSES_MAX) {
+            addresses.push(SocketAddr::new(address, port));
+        }
+        if addresses.is_empty() { Err(Error::HostNotFound) } else { Ok(addresses) }
+    }
+}
+
+/// The capacity of `ResolvedSocketAddrs`.
+const ADDRESSES_MAX: usize = 16;
 /// The maximum number of concurrent requests.
 const THREADS_MAX: usize = 64;
 

@@ -1,16 +1,18 @@
 //! Chooses the attempt that follows a failed one: the same target again, its next host, a redirect or the next target.
 
+use std::collections::BTreeSet;
 use std::str;
 
 use machine::museum::planted;
 use record::{Attempt, AttemptEnd, CdrEvent, Challenged, Change, Side};
 use sip::{Message, OwnedMessage};
-use trunk::{Party, Target, Unfollowed};
+use trunk::{Hop, Offered, Party, Target, Unfollowed};
 
 use crate::base::identity::Identity;
 use crate::base::scope::Scope;
 use crate::dialogs::message::Verdict;
 use crate::media::Media;
+use crate::setup::dialer::screening::is_trusted_redirect;
 use crate::setup::dialer::{Dialer, End, hunt};
 use crate::wire::challenge::{ANSWERS_MAX, is_stale, lines, topmost};
 use crate::wire::context::settings;
@@ -100,7 +102,10 @@ impl Dialer {
     fn retries(&mut self, cx: &Scope, media: &mut Media, response: Option<&Message<'_>>) -> bool {
         let status = response.and_then(Message::status).unwrap_or_default();
         let demanded = response.filter(|_| status == 422).and_then(|it| it.min_se().ok().flatten());
-        if let Some(challenge) = response.and_then(|it| self.challenged(cx, it)) {
+        if let Some(mut challenge) = response.and_then(|it| self.challenged(cx, it)) {
+            if self.located.is_some() && cx.context().bindings.records_events() {
+                challenge.host = self.invite().map(|invite| (invite.flow().transport, invite.flow().remote));
+            }
             self.challenge = Some(Box::new(challenge));
             return true;
         }
@@ -144,6 +149,22 @@ impl Dialer {
         });
         self.hosts.passed += u16::from(hunts);
         hunts
+    }
+
+    /// Whether the current target is a Contact that the call skips: none of its hosts responds, and another target follows.
+    pub(super) fn skips_contact(&self, cx: &Scope, media: &Media, hops: &[Hop]) -> bool {
+        let Some(attempt) = &self.attempt else { return false };
+        // A predecessor may have sent this INVITE already.
+        let is_new = self.series == Some((attempt.target, attempt.number)) && !media.is_resumed();
+        is_new
+            && self.is_at_contact()
+            && hops.iter().all(|hop| cx.context().bindings.is_silent(*hop))
+            && self.next_after_failure(cx, attempt.target, 503, false).is_some()
+    }
+
+    /// Whether the current target is a trusted Contact of a redirect.
+    pub fn is_at_contact(&self) -> bool {
+        self.target().is_some_and(is_trusted_redirect)
     }
 
     /// The target that follows a failed one: by the rules of failover, and in a hunt the next person.
@@ -230,7 +251,7 @@ impl Dialer {
             offered.first().map(|it| format!(" (Contact {})", trunk::clipped(&it.uri))).unwrap_or_default();
         let (dialled, has_rung) = (plan.called.as_str(), self.has_progressed);
         let mut followed =
-            settings.redirect.follow(response.status()?, has_rung, target, offered, &known, &forwards);
+            settings.redirect.follow(response.status()?, has_rung, target, offered.clone(), &known, &forwards);
         let redirection = Redirection { resources, from: target, settings, dialled, response, has_rung };
         for target in followed.iter_mut().flatten() {
             if target.redirected.as_ref().is_some_and(|it| !it.reauthorized) {
@@ -239,6 +260,9 @@ impl Dialer {
             if cx.context().bindings.has_numbered_fields() {
                 redirection.note(target);
             }
+        }
+        if let Ok(targets) = &followed {
+            note_dropped_headers(cx, &offered, targets);
         }
         Some(followed.map_err(|unfollowed| {
             if let Some(event) = redirect_event(unfollowed) {
@@ -249,6 +273,28 @@ impl Dialer {
         }))
     }
 }
+
+/// Records the header fields of followed Contacts that their targets will not get.
+fn note_dropped_headers(cx: &mut Scope, offered: &[Offered], targets: &[Target]) {
+    let is_forwarded = targets.iter().filter_map(|target| target.redirected.as_ref()).any(|by| by.reauthorized);
+    let mut names = BTreeSet::new();
+    for contact in offered {
+        let own = targets.iter().find(|target| target.uri == contact.uri);
+        if own.is_none() && !is_forwarded {
+            continue;
+        }
+        names.extend(&contact.dropped);
+        if own.and_then(|target| target.redirected.as_ref()).is_none_or(|by| by.headers.is_empty()) {
+            names.extend(contact.headers.iter().map(|(name, _)| name));
+        }
+    }
+    for name in names.into_iter().take(DROPPED_MAX) {
+        cx.note_with(CdrEvent::RedirectHeaderDropped, trunk::clipped(name));
+    }
+}
+
+/// The most dropped header fields of one redirect that a CDR names.
+const DROPPED_MAX: usize = 8;
 
 /// The event for a redirect that is not followed, unless the settings ask for that.
 const fn redirect_event(unfollowed: Unfollowed) -> Option<CdrEvent> {

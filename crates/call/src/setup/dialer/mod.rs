@@ -76,6 +76,8 @@ pub(crate) struct Dialer {
     /// The current target's challenge, which its INVITE answers.
     challenge: Option<Box<Challenged>>,
     hosts: HostFailover,
+    /// The hosts that the name of the current target has led to. They stay the same for all of its attempts.
+    located: Option<Box<[Hop]>>,
     /// Hosts of the current target that wanted no requests when its turn came.
     resting: SmallVec<[SocketAddr; 1]>,
     /// Names that are being looked up; only the answer to the last one counts.
@@ -153,6 +155,7 @@ impl Dialer {
             session_expires: None,
             challenge: None,
             hosts: HostFailover::default(),
+            located: None,
             resting: SmallVec::new(),
             resolving: 0,
             has_progressed: false,
@@ -336,6 +339,7 @@ impl Dialer {
         self.hosts.turn_to(target);
         if self.series.is_none_or(|(known, _)| known != target) {
             self.series = Some((target, number));
+            self.located = None;
         }
         self.attempt = Some(Try {
             number,
@@ -393,6 +397,9 @@ impl Dialer {
         if let Some(hop) = fixed.or_else(|| rings_at(cx.resources(), rings?, chosen)) {
             return self.hosts_known(cx, media, SmallVec::from_elem(hop, 1), HostFailover::default());
         }
+        if let Some(hops) = self.located.as_deref() {
+            return self.hosts_known(cx, media, hops.into(), self.hosts);
+        }
         let Some(wanted) = cx.resources().wanted(chosen) else { return Some(Dialled::Failed(503)) };
         self.resolving += 1;
         cx.output(Output::Locate { wanted, draw: self.admit.seed.wrapping_add(u64::from(target)) });
@@ -405,6 +412,7 @@ impl Dialer {
         if self.resolving > 0 || !self.is_calling(cx) {
             return None;
         }
+        self.located = Some(hops.as_slice().into());
         self.hosts_known(cx, media, hops.into(), self.hosts)
     }
 
@@ -423,15 +431,27 @@ impl Dialer {
         let context = cx.context();
         let leads_nowhere = hops.is_empty() && barred.is_none();
         hops.retain(|hop| context.address(hop.transport, hop.address).is_some());
-        // Hosts under Retry-After go last. The order stays fixed while the call is at this target.
+        // Hosts under Retry-After go last, as do silent ones. The order stays fixed while the call is at this target.
         if hosts.passed == 0 {
-            self.resting =
-                hops.iter().map(|hop| hop.address).filter(|at| context.bindings.rests(*at)).collect();
+            let is_contact = self.is_at_contact();
+            let goes_last = |hop: &&Hop| context.bindings.rests(hop.address) || (is_contact && context.bindings.is_silent(**hop));
+            self.resting = hops.iter().filter(goes_last).map(|hop| hop.address).collect();
         }
         hops.sort_by_key(|hop| self.resting.contains(&hop.address));
         hosts.pass(&mut hops);
+        if let Some((transport, address)) = self.challenge.as_ref().and_then(|challenge| challenge.host)
+            && self.located.is_some()
+        {
+            // After a takeover, DNS may give other hosts, or another order.
+            hops.retain(|hop| hop.address != address);
+            hops.insert(0, Hop { transport, address });
+        }
         if hops.is_empty() {
             return Some(Dialled::Failed(if leads_nowhere { 504 } else { 503 }));
+        }
+        if self.skips_contact(cx, media, &hops) {
+            cx.note(CdrEvent::RedirectSkipped);
+            return Some(Dialled::Failed(503));
         }
         self.try_host(cx, media, hops)
     }
