@@ -14,6 +14,7 @@ use crate::accounts;
 use crate::conversations::{self, Outage, TenantScript};
 use crate::deployment::{self, Deployment};
 use crate::fault::{self, Fault, Kind};
+use crate::limits::{self, Limits};
 use crate::manners::Choice;
 use crate::names;
 use crate::prepaid::{self, Prepaid};
@@ -47,6 +48,8 @@ pub struct Plan {
     pub callees: Vec<Mix>,
     /// The trunk's limit of concurrent calls.
     pub limit: u32,
+    /// The other limits.
+    pub limits: Limits,
     /// The calls, by the time of their placing.
     #[serde(with = "crate::stored::lines")]
     pub calls: Vec<Placed>,
@@ -220,6 +223,10 @@ impl Plan {
             planned.keep_floating(&mut options);
         }
         planned.calm = planned.faults.iter().map(|fault| fault.until).fold(CALM, Instant::max);
+        // An older program has none of these limits.
+        if cut.only.is_none() && !has_old_program && !planned.old {
+            limits::draw(&mut planned);
+        }
         planned
     }
 
@@ -410,7 +417,9 @@ impl Plan {
         let mut pbx = Trunk::new(trunk_name());
         pbx.settings.access.networks = vec!["10.0.1.0/24".parse().expect("a network")];
         pbx.settings.limits.concurrent = Some(limit.unwrap_or(self.limit));
-        pbx.settings.media = self.variety.trunk_media();
+        pbx.settings.limits.paid_legs = self.limits.paid_legs;
+pbx.settings.limits.per_second = self.limits.per_second;
+pbx.settings.media = self.variety.trunk_media();
         if self.faults.iter().any(|fault| fault.kind == Kind::NatRebinding) {
             pbx.settings.media.nat = trunk::settings::Nat::Always;
         }
@@ -426,6 +435,10 @@ impl Plan {
             let host = self.host_of(place);
             let over = if self.variety.is_callee_over_tcp(place) { ";transport=tcp" } else { "" };
             carrier.settings.media = self.variety.gateway_media();
+            if place == 0 {
+                carrier.settings.limits.per_second = self.limits.gateway_per_second;
+                carrier.settings.limits.per_minute = self.limits.gateway_per_minute;
+            }
             let interval = if self.variety.watchful { PROBES / 4 } else { PROBES };
             carrier.settings.probe = Probe { interval, down_after: 2, up_after: 2 };
             if let Some(redirects) = self.variety.redirects {
@@ -512,6 +525,7 @@ impl Default for Plan {
             callers: Vec::new(),
             callees: Vec::new(),
             limit: 10_000,
+limits: Limits::default(),
             calls: Vec::new(),
             calm: CALM,
             faults: Vec::new(),

@@ -58,7 +58,7 @@ pub struct SideConfig {
     /// The only address from which the peer's real media address may be learned, by the first valid
     /// packet; `None`: only the signalled address counts.
     pub latch: Option<IpAddr>,
-    /// The source address latched earlier. Media is sent there until a packet latches another address.
+    /// The source address latched earlier, or the presumed one of a peer behind NAT. Media is sent there until a packet latches another address.
     pub learned: Option<SocketAddr>,
     /// Whether this peer may send (its direction is `sendrecv` or `sendonly`, and it is not on hold): if
     /// it does, its silence is reported.

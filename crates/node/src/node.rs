@@ -555,8 +555,8 @@ async fn housekeeping(parts: Arc<Parts>) {
         parts.keeper.end_reservations();
         parts.keeper.note_holders();
         parts.trunks.tend();
-parts.trunks.probe_contacts(&parts.calls.common.silent_contacts);
- parts.source_names.tend();
+        parts.trunks.probe_contacts(&parts.calls.common.silent_contacts);
+        parts.source_names.tend();
         parts.shared_names.tend();
         parts.signing.tend();
         parts.refusals.report();

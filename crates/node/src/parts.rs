@@ -27,9 +27,9 @@ use crate::sip::client_request::ClientRequests;
 use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::forwarding::Forwarding;
 use crate::sip::locator::Locator;
-use crate::sip::silent_contacts::SilentContacts;
 use crate::sip::response_cache::ResponseCache;
 use crate::sip::shared_names::SharedNames;
+use crate::sip::silent_contacts::SilentContacts;
 use crate::sip::source_names::SourceNames;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
@@ -179,7 +179,7 @@ impl Base {
             directory: Mutex::default(),
             failed_hosts: Arc::new(FailedHosts::new(site.clone())),
             silent_contacts: Arc::new(SilentContacts::new(site.world.clock.clone())),
-reconnections: Arc::default(),
+            reconnections: Arc::default(),
             resting: ExpiringAddresses::new(site.world.clock.clone()),
         };
         let calls = Arc::new(Dispatcher::new(&site, common, &transport));

@@ -328,6 +328,7 @@ mod tests {
             transport: Transport::Udp,
             q,
             headers: vec![("Subject".into(), "sales".into())],
+            dropped: Vec::new(),
         }
     }
 

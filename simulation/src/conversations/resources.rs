@@ -236,6 +236,9 @@ fn trunk(hosts: &Hosts) -> String {
         prefixes(hosts, &[Party::Forbidden]),
         if hosts.has(Feature::OneChannel) { 1 } else { 50 },
     );
+    if let Some(limit) = hosts.script.paid_legs {
+        text += &format!("limits.paid_legs = {limit}\n");
+    }
     text += &party_settings(hosts.features(Device::Pbx));
     let recorder = format!("recording.siprec = ['{}']", hosts.uri(Device::Recorder, ""));
     let account = format!("account = [{{ username = '{name}', password = '{PASSWORD}' }}]");

@@ -16,6 +16,7 @@ use super::oracle::{BALANCE, CHANNELS, Deadlines, Expectation, REQUESTS, Rate, m
 use super::parties::{Device, Devices, Hosts, Recorder, Registration};
 use super::resources::{CAP, PAYMENT};
 use super::script::Feature;
+use crate::invariants::paid_legs;
 use crate::agent::Message;
 use crate::plan;
 use crate::services::Health;
@@ -41,6 +42,7 @@ struct Shared {
     operator: Operator,
     /// When each conversation last used the trunk's only channel.
     channel_used: BTreeMap<u8, Instant>,
+    paid_legs_full: Option<Instant>,
     is_near_cap: bool,
 }
 
@@ -53,6 +55,7 @@ impl Tenant {
                 operator: Operator::new(&hosts, has_stir),
                 hosts,
                 channel_used: BTreeMap::new(),
+paid_legs_full: None,
                 is_near_cap: false,
             },
             registrations: Default::default(),
@@ -89,6 +92,14 @@ impl Tenant {
                 {
                     self.dispatch(tick, device, dialog, &message);
                 }
+            }
+        }
+        if let Some(limit) = self.shared.hosts.script.paid_legs {
+            let is_full = |state: &cluster::State| {
+                paid_legs(state, &self.name()) + state.shards().lent(&Scope::PaidLegs(self.name())) >= limit
+            };
+            if tick.members.alive().iter().any(|node| node.cluster().read(is_full)) {
+                self.shared.paid_legs_full = Some(tick.now);
             }
         }
         let may_begin = self.shared.operator.has_created_tenant() && self.register(tick);
@@ -317,7 +328,8 @@ impl Shared {
                 .filter(|(id, _)| **id != conversation)
                 .map(|(_, at)| *at)
                 .max(),
-            is_near_cap: self.is_near_cap,
+            paid_legs_full: self.paid_legs_full,
+is_near_cap: self.is_near_cap,
         }
     }
 }

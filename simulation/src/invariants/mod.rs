@@ -58,6 +58,8 @@ pub mod talk;
 mod versions;
 mod windows;
 mod written;
+mod paid_legs;
+mod rates;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -114,6 +116,7 @@ pub use minority::MuteMinority;
 pub use mute::MuteInShards;
 pub use offers::OneOffer;
 pub use paid::PaidFor;
+pub(crate) use paid_legs::paid_legs;
 pub use promises::{JudgedCalls, judge};
 pub use redirects::Redirected;
 pub use refusals::NoFalseRefusal;
@@ -442,6 +445,12 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     }
     if let Some(check) = outages::OutageCounts::new(plan) {
         all.push(Box::new(check));
+    }
+    if plan.limits != crate::limits::Limits::default() {
+        all.push(Box::new(rates::Rates::new(plan, effects.clone())));
+    }
+    if plan.limits.paid_legs.is_some() || plan.tenants.iter().any(|tenant| tenant.paid_legs.is_some()) {
+        all.push(Box::new(paid_legs::PaidLegs));
     }
     if plan.variety.decks {
         all.push(Box::new(decks::DeckIsWhole));

@@ -43,12 +43,12 @@ fn unreported(state: &State, scope: &Scope, is_far_apart: bool) -> u32 {
 }
 
 fn is_full(state: &State, lent: impl Fn(&Scope) -> u32) -> bool {
-    let trunk = Scope::Trunk(trunk_name());
+    let (trunk, paid_legs) = (Scope::Trunk(trunk_name()), Scope::PaidLegs(trunk_name()));
     let mut scopes: Vec<&Scope> = state.slots().map(|(scope, ..)| scope).collect();
     // Slots come scope by scope.
     scopes.dedup_by(|a, b| std::ptr::eq(*a, *b));
     scopes.retain(|scope| !crate::conversations::is_name(scope.name().as_str()));
-    let mut scopes = scopes.into_iter().chain([&trunk]);
+    let mut scopes = scopes.into_iter().chain([&trunk, &paid_legs]);
     let has_full = scopes.any(|scope| {
         let limit = state.resources().concurrent(scope);
         limit.is_some_and(|limit| state.usage(scope).concurrent + lent(scope) >= limit)
@@ -123,7 +123,7 @@ impl Invariant for NoFalseRefusal {
         let Start::Response(status @ 400..) = message.start else { return None };
         let number = message.number?;
         let says = |words: &[u8]| sent.bytes.windows(words.len()).any(|window| window == words);
-        if !says(LIMITED) && !says(UNPAID) {
+        if !says(LIMITED) && !says(PAID_LEGS) && !says(UNPAID) {
             return None;
         }
         self.effects.limit(number);
@@ -165,6 +165,7 @@ impl Invariant for NoFalseRefusal {
 }
 
 const LIMITED: &[u8] = b"limits.concurrent";
+const PAID_LEGS: &[u8] = b"limits.paid_legs";
 const UNPAID: &[u8] = b"tenant.credit";
 /// Entries that a copy takes between two looks when it is not catching up.
 const AT_ONCE: u64 = 4;

@@ -277,6 +277,7 @@ impl Call {
         let (reason, has_sdp, is_refer) =
             (reason_lines(&view), description(&view).is_some(), view.method() == Some(Method::Refer));
         let is_dialling = self.is_dialling();
+        let info = (view.method() == Some(Method::Info)).then(|| request.message.clone());
         let Call { cx, media, dialogs, .. } = self;
         let Some((index, fork, received, meaning)) = dialogs.receive_early(cx, media, request) else {
             return;
@@ -292,6 +293,12 @@ impl Call {
             _ if is_refer => dialogs.answer(cx, index, 603),
             Received::Prack => self.in_early_dialog(index, |it| it.receive_prack(index, fork, meaning)),
             Received::Update { .. } if has_sdp => self.in_early_dialog(index, |it| it.offer(index, fork)),
+            Received::Other if let Some(info) = info => {
+                dialogs.answer(cx, index, 200);
+                if let Some(mut ringing) = self.ringing() {
+                    ringing.receive_digit(side, fork, &info.view());
+                }
+            }
             Received::Bye | Received::Other | Received::Update { .. } => dialogs.answer(cx, index, 200),
             // A re-INVITE can't come before the response to the first.
             _ => dialogs.answer(cx, index, 491),

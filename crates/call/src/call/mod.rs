@@ -218,6 +218,11 @@ impl Call {
             Input::Forged => cx.note(CdrEvent::SrtpForged), // Packets with a wrong tag: the call stays.
             Input::Quality { ingress, egress } => self.measured(ingress, egress),
             Input::Said(number, was_found) => self.played(number, was_found),
+            Input::Typed(side, digit, ms) if dialogs.dialog(side.other()).is_none() => {
+                if let Some(mut ringing) = self.ringing() {
+                    ringing.send_digit(side.other(), None, digit, ms);
+                }
+            }
             Input::Typed(side, digit, ms) => dialogs.send_digit(cx, side.other(), digit, ms),
             Input::Digit(digit) => self.run(|it| it.receive(IvrEvent::Digit(digit))),
             Input::Control(order) => self.control(&order),

@@ -169,7 +169,8 @@ impl Call {
             && dialer.is_at_contact()
         {
             let host = trunk::Hop { transport: invite.flow().transport, address: invite.flow().remote };
-            let is_probed = cx.settings(Side::Egress).is_some_and(|settings| !settings.probe.interval.is_zero());
+            let is_probed =
+                cx.settings(Side::Egress).is_some_and(|settings| !settings.probe.interval.is_zero());
             cx.report(Event::ContactSilent { host, is_probed });
         }
         if is_cancelled {

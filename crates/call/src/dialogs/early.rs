@@ -6,10 +6,10 @@ use record::{Flow, Side};
 use sip::Method;
 
 use crate::base::scope::{Scope, Waiting};
-use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Incoming, Kind, Sent, Step};
 use crate::dialogs::message::{Request, sdp_body};
-use crate::media::Media;
+use crate::dialogs::{Dialogs, Queued};
+use crate::media::{Media, digits};
 use crate::wire::description::description;
 
 impl Dialogs {
@@ -73,20 +73,20 @@ impl Dialogs {
         cx: &Scope,
         (side, fork, flow): (Side, usize, Flow),
         method: Method<'_>,
-        sdp: &[u8],
+        body: Option<dialog::Body<'_>>,
     ) -> Option<Sent> {
         let (dialog, mut extra) = (self.early.get_mut(side, fork)?, Vec::with_capacity(32));
         let cseq = dialog.take_cseq().ok()?;
         match method {
             Method::Prack => dialog.write_rack(&mut extra, dialog.state().invite_cseq),
-            Method::Options => {}
+            Method::Options | Method::Info => {}
             _ => cx.push_abilities(&mut extra, side),
         }
-        dialog.sent_request(method, cseq, !sdp.is_empty());
+        dialog.sent_request(method, cseq, body.is_some() && method != Method::Info);
         if side == Side::Egress {
             self.spent = self.spent.max(cseq);
         }
-        let request = Request { method, cseq, extra: &extra, body: sdp_body(sdp) };
+        let request = Request { method, cseq, extra: &extra, body };
         Some(cx.start_request(
             cx.now(),
             (side, true),
@@ -97,21 +97,38 @@ impl Dialogs {
 
     /// Sends PRACK for the callee's last 18x, with the answer to what that offers.
     pub fn send_prack(&mut self, cx: &mut Scope, fork: usize, flow: Flow, answer: &[u8]) {
-        if let Some(sent) = self.start_early(cx, (Side::Egress, fork, flow), Method::Prack, answer) {
+        if let Some(sent) = self.start_early(cx, (Side::Egress, fork, flow), Method::Prack, sdp_body(answer))
+        {
             self.exchanges.open_own(cx, Kind::Prack, sent);
+        }
+    }
+
+    /// Sends a digit by INFO to a side of an early dialog, after the response to the previous digit.
+    pub fn send_early_digit(&mut self, cx: &mut Scope, to: (Side, usize, Flow), digit: char, ms: u16) {
+        let (side, fork, flow) = to;
+        if self.legs.get(side).is_some() {
+            return self.send_digit(cx, side, digit, ms);
+        }
+        if self.is_sending(side, Method::Info) {
+            return self.queued.push((side, Queued::EarlyDigit(Box::new((fork, flow)), digit, ms)));
+        }
+        let text = digits::written(digit, ms);
+        let body = dialog::Body { content_type: digits::RELAYED, bytes: text.as_bytes() };
+        if let Some(sent) = self.start_early(cx, to, Method::Info, Some(body)) {
+            self.exchanges.open_own(cx, Kind::of(Method::Info), sent);
         }
     }
 
     /// Sends OPTIONS in an early dialog with the caller. Returns the number of its exchange.
     pub fn probe_caller(&mut self, cx: &mut Scope, fork: usize, flow: Flow) -> Option<u32> {
-        let sent = self.start_early(cx, (Side::Ingress, fork, flow), Method::Options, &[])?;
+        let sent = self.start_early(cx, (Side::Ingress, fork, flow), Method::Options, None)?;
         self.exchanges.open_own(cx, Kind::of(Method::Options), sent);
         self.exchanges.iter().next_back().map(|exchange| exchange.number)
     }
 
     /// Passes the offer of an exchange on in an UPDATE, to a side of an early dialog along a flow.
     pub fn send_update(&mut self, cx: &mut Scope, index: usize, to: (Side, usize, Flow), offer: &[u8]) {
-        if let Some(sent) = self.start_early(cx, to, Method::Update, offer) {
+        if let Some(sent) = self.start_early(cx, to, Method::Update, sdp_body(offer)) {
             self.exchanges.send(cx, index, sent);
         }
     }

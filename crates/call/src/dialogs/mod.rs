@@ -60,6 +60,8 @@ enum Queued {
     Presence,
     /// INFO with a digit that was pressed for so many milliseconds.
     Digit(char, u16),
+    /// The same in an early dialog, given by its index and flow.
+    EarlyDigit(Box<(usize, Flow)>, char, u16),
 }
 
 /// The dialogs of a call and their in-dialog requests.
@@ -132,6 +134,10 @@ impl Dialogs {
 
     /// Drops the early dialogs of an attempt that is over.
     pub fn clear_early(&mut self) {
+        // Digits for a target that has not answered must not reach the next one.
+        let legs = &self.legs;
+        self.queued
+            .retain(|(side, queued)| !matches!(queued, Queued::EarlyDigit(..)) || legs.get(*side).is_some());
         self.early = EarlyDialogs::default();
     }
 

@@ -100,6 +100,7 @@ impl Dialogs {
                 Queued::Rehome => self.rehome(cx, media, side),
                 Queued::Presence => self.ask_presence(cx, side),
                 Queued::Digit(digit, ms) => self.send_digit(cx, side, digit, ms),
+                Queued::EarlyDigit(to, digit, ms) => self.send_early_digit(cx, (side, to.0, to.1), digit, ms),
                 Queued::SendOn(number) => {
                     if let Some(index) = self.exchanges.find(number) {
                         self.send_on(cx, media, index);
@@ -117,7 +118,9 @@ impl Dialogs {
     /// The call ends: each leg gets a BYE, unless the hangup came from there.
     pub fn hang_up(&mut self, cx: &mut Scope, hangup: &Hangup) {
         (self.rehoming, self.liveness) = (None, None);
-        self.queued.retain(|(_, it)| !matches!(it, Queued::Rehome | Queued::Presence | Queued::Digit(..)));
+        self.queued.retain(|(_, it)| {
+            !matches!(it, Queued::Rehome | Queued::Presence | Queued::Digit(..) | Queued::EarlyDigit(..))
+        });
         for side in Side::BOTH.into_iter().filter(|side| hangup.from != Some(*side)) {
             self.send_bye(cx, side, hangup.reason.clone());
         }
@@ -160,7 +163,7 @@ impl Dialogs {
     }
 
     /// Whether a request of our own to a side has no final response.
-    fn is_sending(&self, side: Side, method: Method<'_>) -> bool {
+    pub(super) fn is_sending(&self, side: Side, method: Method<'_>) -> bool {
         let mut own = self.exchanges.iter().filter(|it| it.asked.is_none() && it.kind.method() == method);
         own.any(|it| it.sent.as_ref().is_some_and(|sent| sent.is_open_at(side)))
     }

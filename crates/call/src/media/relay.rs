@@ -67,7 +67,7 @@ impl Media {
             let is_over = near.is_some() && far.is_some() && (a.is_none() || b.is_none());
             let kind = if is_rtp { RelayKind::Rtp { clock_rate } } else { RelayKind::Datagrams };
             let side = |port: u16, side: Side, flow: &Flow, media: Option<MediaFacts>| {
-                side_config(self.addresses(cx, side).0, port, cx.nat(side), flow.remote.ip(), media)
+                side_config(self.addresses(cx, side).0, port, cx.nat(side), flow, media)
             };
             let keys = |side, session: Option<&Session<'_>>| {
                 self.keys(cx, side, index, session.and_then(|session| session.media().get(index)))
@@ -200,7 +200,7 @@ impl Media {
     ) -> Option<RelayChange> {
         let (digit, ms) =
             to_convert(identity, side, request).filter(|_| self.relay == Relay::Set { converts: true })?;
-        let theirs = self.theirs(side);
+        let theirs = if self.described(side).is_some() { self.theirs(side) } else { self.invited() };
         let is_speech = |it: &sdp::Media<'_>| it.is_active() && it.kind() == sdp::MediaKind::Audio;
         let stream = Session::parse(&theirs)
             .ok()
@@ -305,13 +305,8 @@ fn typed(sessions: [&Option<Session<'_>>; 2], index: usize) -> u128 {
     digits.fold(0, |all, codec| all | 1u128.checked_shl(u32::from(codec.payload)).unwrap_or_default())
 }
 
-fn side_config(
-    ours: IpAddr,
-    port: u16,
-    nat: Nat,
-    signalled_from: IpAddr,
-    media: Option<MediaFacts>,
-) -> SideConfig {
+fn side_config(ours: IpAddr, port: u16, nat: Nat, flow: &Flow, media: Option<MediaFacts>) -> SideConfig {
+    let signalled_from = flow.remote.ip();
     let endpoint = media.and_then(|(endpoint, ..)| endpoint);
     let direction = media.map(|(_, direction, ..)| direction);
     // Latch only if the SDP and signalling addresses differ, and only to the signalling address (I-37).
@@ -322,11 +317,12 @@ fn side_config(
         Nat::Always => Some(signalled_from),
         Nat::Auto => differs.then_some(signalled_from),
     };
+    let named = endpoint.map(|endpoint| endpoint.rtp);
     SideConfig {
         local: SocketAddr::new(ours, port),
         remote: endpoint.map(|endpoint| RelayRemote { rtp: endpoint.rtp, rtcp: endpoint.rtcp }),
         latch,
-        learned: None,
+        learned: named.and_then(|named| latch::presumed(nat, flow, named)),
         sends: direction.is_some_and(sdp::Direction::sends),
         receives: direction.is_none_or(sdp::Direction::receives),
         keys: None,

@@ -12,6 +12,7 @@ use crate::dialogs::Dialogs;
 use crate::dialogs::early_dialogs::EarlyDialogs;
 use crate::dialogs::invite::ClientInvite;
 use crate::media::Media;
+use crate::media::digits::digit_in;
 use crate::media::early_session::EarlySession;
 use crate::setup::dialer::Dialer;
 use crate::setup::invitation::{Invitation, Prack};
@@ -65,7 +66,7 @@ impl Ringing<'_> {
         if self.dialer.progress() {
             self.cx.report(Event::Ringing);
         }
-        if is_reliable || prack == Prack::Required {
+        if is_reliable || (prack == Prack::Required && !self.lacks_offer(early.index, &view)) {
             self.propose_reliable(number, early.index, message.clone(), flow);
             return has_media;
         }
@@ -75,6 +76,15 @@ impl Ringing<'_> {
         }
         self.relay_progress(early.index, message);
         has_media
+    }
+
+    /// Whether an 18x can't be sent reliably: the caller's INVITE had no offer, so the first reliable response must have one
+    /// (RFC 3262 §5).
+    fn lacks_offer(&self, fork: usize, response: &Message<'_>) -> bool {
+        let has_offered = |caller: &Dialog| caller.has_exchanged() || caller.awaits_prack();
+        self.media.invited().is_empty()
+            && description(response).is_none()
+            && !self.dialogs.early().get(Side::Ingress, fork).is_some_and(has_offered)
     }
 
     /// Commits the RSeq of an 18x before that is relayed. It is the callee's own RSeq where possible, per early dialog,
@@ -124,12 +134,17 @@ impl Ringing<'_> {
     /// Relays an 18x to the caller: reliably if the caller requires it, or supports it and the callee sent it reliably.
     pub(super) fn relay_progress(&mut self, fork: usize, message: &OwnedMessage) -> Option<()> {
         let (view, prack) = (message.view(), self.prack());
+        let lacks_offer = self.lacks_offer(fork, &view);
+        if lacks_offer && prack == Prack::Required {
+            return None;
+        }
         let invitation = self.invitation.as_mut().filter(|it| !it.is_cancelled())?;
         // Unparsable SDP is not relayed; the 2xx may carry a valid one.
         let body =
             if description(&view).is_some() { self.media.early_body(self.cx, fork)? } else { Bytes::new() };
         let theirs = callee_rseq(&view);
-        let is_reliable = prack == Prack::Required || (prack == Prack::Supported && theirs.is_some());
+        let is_reliable =
+            prack == Prack::Required || (prack == Prack::Supported && theirs.is_some() && !lacks_offer);
         // An offer in a reliable 18x can be answered only in the caller's PRACK.
         let must_be_reliable =
             prack == Prack::Required || (is_reliable && self.dialogs.wants_answer_by_prack(self.media, fork));
@@ -165,6 +180,26 @@ impl Ringing<'_> {
             self.propose_reliable(attempt, fork, *held, flow);
         }
         self.dialer.take_held()
+    }
+
+    /// Passes on the digit in a side's INFO: through the relay if the far side uses another DTMF mode, else by INFO.
+    pub fn receive_digit(&mut self, side: Side, fork: usize, request: &Message<'_>) {
+        if let Some(press) = self.media.convert_info(self.cx, side, request) {
+            self.cx.relay(press);
+        } else if let Some((digit, ms)) = digit_in(request) {
+            self.send_digit(side.other(), Some(fork), digit, ms);
+        }
+    }
+
+    /// Sends a digit by INFO in an early dialog; without `fork`, in the last one that has early media.
+    pub fn send_digit(&mut self, to: Side, fork: Option<usize>, digit: char, ms: u16) {
+        let with_media =
+            || (0..self.dialogs.early().len()).rfind(|fork| !self.media.callee_says(*fork).is_empty());
+        if let Some((fork, flow)) = fork.or_else(with_media).zip(self.flow(to))
+            && self.dialer.is_calling(self.cx)
+        {
+            self.dialogs.send_early_digit(self.cx, (to, fork, flow), digit, ms);
+        }
     }
 
     pub(super) fn flow(&self, side: Side) -> Option<Flow> {

@@ -42,7 +42,8 @@ fn read(contact: &NameAddr<'_>) -> Option<Offered> {
     for param in str::from_utf8(uri.params).ok()?.split(';').skip(1) {
         let name = decode(param.split('=').next().unwrap_or_default().as_bytes());
         // A proxy might use another `maddr` than the one that is judged.
-        if name.eq_ignore_ascii_case(b"maddr") && (maddr.is_none() || std::mem::replace(&mut has_maddr, true)) {
+        if name.eq_ignore_ascii_case(b"maddr") && (maddr.is_none() || std::mem::replace(&mut has_maddr, true))
+        {
             return None;
         }
         if !name.eq_ignore_ascii_case(b"method") {
@@ -60,7 +61,7 @@ fn read(contact: &NameAddr<'_>) -> Option<Offered> {
         transport,
         q: preference(contact),
         headers: fields,
- dropped,
+        dropped,
     })
 }
 
@@ -81,7 +82,8 @@ pub(crate) fn embedded(uri: &Uri<'_>) -> Embedded {
     for field in String::from_utf8_lossy(uri.headers.unwrap_or_default()).split('&') {
         let Some((name, value)) = field.split_once('=') else { continue };
         let is_token = |name: &String| {
-            !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+            !name.is_empty()
+                && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
         };
         let Some(name) = text(name).filter(is_token) else { continue };
         // `body` stands for the message's body, which is the caller's.
@@ -170,7 +172,9 @@ mod tests {
     #[test]
     fn embedded_fields_pass_up_to_their_total_size() {
         let (passport, rest) = ("p".repeat(1_500), "r".repeat(1_500));
-        let found = contacts(&format!("Contact: <sip:1@192.0.2.9?Identity={passport}&Identity={passport}&X-More={rest}&X-Last=1>\r\n"));
+        let found = contacts(&format!(
+            "Contact: <sip:1@192.0.2.9?Identity={passport}&Identity={passport}&X-More={rest}&X-Last=1>\r\n"
+        ));
         let names: Vec<_> = found[0].headers.iter().map(|(name, _)| name.as_str()).collect();
         assert_eq!(names, ["Identity", "Identity", "X-Last"]);
         assert_eq!(found[0].dropped, ["X-More"]);
@@ -179,7 +183,9 @@ mod tests {
     /// RFC 3261 §19.1.1.
     #[test]
     fn maddr_is_the_destination_and_stays_in_the_request_uri() {
-        for (maddr, host) in [("192.0.2.7", "192.0.2.7"), ("PBX.example", "pbx.example"), ("[2001:db8::1]", "[2001:db8::1]")] {
+        for (maddr, host) in
+            [("192.0.2.7", "192.0.2.7"), ("PBX.example", "pbx.example"), ("[2001:db8::1]", "[2001:db8::1]")]
+        {
             let found = contacts(&format!("Contact: <sip:1@carrier.example:5070;MADDR={maddr}>\r\n"));
             assert_eq!(found[0].uri, format!("sip:1@carrier.example:5070;MADDR={maddr}"));
             assert_eq!((Some(found[0].host.clone()), found[0].port), (Host::parse(host), Some(5070)));
@@ -192,7 +198,7 @@ mod tests {
             "Contact: *\r\n",
             "Contact: <tel:+31201234567>\r\n",
             "Contact: <sip:1@192.0.2.9;maddr=10.0.0.1;maddr=10.0.0.2>\r\n",
-"Contact: <sip:1@192.0.2.9;maddr=>\r\n",
+            "Contact: <sip:1@192.0.2.9;maddr=>\r\n",
             "Contact: <sip:1@192.0.2.9;transport=sctp>\r\n",
             "Contact: <sip:1@999.1.1.1>\r\n",
             "",

@@ -7,7 +7,7 @@
 //! valid RTP packet from that address reveals the peer's real port. From then on only that address and port are accepted,
 //! until the next offer or answer, or until the stream moves to another port of that address (`rebinding.rs`). If the
 //! first valid packet comes from the signalled address instead, the peer's media server is separate from its SIP server,
-//! and the latch closes on the signalled address.
+//! and the latch closes on the signalled address. Until then, packets go to the entry's learned address if it has one.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -28,6 +28,8 @@ pub(super) struct Latch {
     remote: Option<RelayRemote>,
     state: State,
     is_rtcp_learned: bool,
+    /// Whether the RTP address in use is the entry's, and no packet has come from there yet.
+    is_presumed: bool,
     ports: SourcePorts,
     rebinding: Rebinding,
     /// The number of consecutive packets from exactly the RTP address in use.
@@ -60,6 +62,7 @@ impl Latch {
             remote: first_remote(config),
             state: config.latch.map_or(State::Signalled, State::Open),
             is_rtcp_learned: false,
+            is_presumed: first_remote(config) != config.remote,
             ports: SourcePorts::default(),
             rebinding: Rebinding::default(),
             symmetric: 0,
@@ -83,6 +86,7 @@ impl Latch {
             self.ports.signalled(now);
             (self.signalled, self.latchable) = (config.remote, config.latch);
             (self.remote, self.is_rtcp_learned) = (remote, false);
+            self.is_presumed = remote != config.remote;
         }
         self.state = config.latch.map_or(State::Signalled, State::Open);
         self.symmetric = 0;
@@ -116,6 +120,9 @@ impl Latch {
                     return rebinds.then_some(Admission::Rebinding);
                 }
                 State::Open(ip) if ip == from.ip() => {}
+                State::Open(_)
+                    if self.is_presumed
+                        && self.signalled.is_some_and(|named| named.rtp.ip() == from.ip()) => {}
                 State::Open(_) | State::Signalled if remote.rtp.ip() == from.ip() => {}
                 State::Open(_) | State::Signalled => return None,
             }
@@ -147,17 +154,21 @@ impl Latch {
         has_moved
     }
 
-    /// Closes the open latch. Returns true if that changed the address in use.
+    /// Closes the open latch. Returns true if that changed the address in use, or confirmed a presumed one.
     fn close(&mut self, latchable: IpAddr, from: SocketAddr) -> bool {
         // Before the peer's SDP arrives there is no address to correct.
         let (Some(remote), Some(signalled)) = (self.remote, self.signalled) else { return false };
+        let was_presumed = std::mem::take(&mut self.is_presumed);
         if from.ip() != latchable {
             self.state = State::Signalled;
-            return false;
+            if was_presumed {
+                self.remote = Some(signalled);
+            }
+            return was_presumed;
         }
         self.state = State::Learned(latchable);
         if remote.rtp == from {
-            return false;
+            return was_presumed;
         }
         // The RTCP address is learned separately; until then the signalled one is used.
         let rtcp = if self.is_rtcp_learned { remote.rtcp } else { signalled.rtcp };

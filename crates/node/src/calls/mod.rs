@@ -37,10 +37,10 @@ use crate::runtime::wheel::Wheel;
 use crate::sip::bindings::ExpiringAddresses;
 use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::locator::Locator;
-use crate::sip::silent_contacts::SilentContacts;
 use crate::sip::outlet::Outlet;
 use crate::sip::reconnections::Reconnections;
 use crate::sip::response_cache::ResponseCache;
+use crate::sip::silent_contacts::SilentContacts;
 use crate::site::Site;
 use crate::site::home::LINGER;
 use crate::site::home::{Home, Homes};
@@ -59,7 +59,7 @@ pub(crate) struct Common {
     /// Hosts that have asked for a pause with Retry-After.
     pub(crate) resting: Arc<ExpiringAddresses>,
     pub(crate) failed_hosts: Arc<FailedHosts>,
-pub(crate) silent_contacts: Arc<SilentContacts>,
+    pub(crate) silent_contacts: Arc<SilentContacts>,
     pub(crate) reconnections: Arc<Reconnections>,
 }
 
@@ -239,7 +239,7 @@ impl Calls {
             }
             Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
             Event::ContactSilent { host, is_probed } => self.common.silent_contacts.insert(host, is_probed),
-Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
+            Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
             Event::Rests(host, seconds) => {
                 self.common.resting.note(host, Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX));
             }

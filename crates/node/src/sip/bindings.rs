@@ -14,8 +14,8 @@ use trunk::{Bindings, Claims, Host, Name, Registered, Registration, SipTarget, T
 
 use crate::lock;
 use crate::sip::reconnections::Reconnections;
-use crate::sip::target_names::TargetNames;
 use crate::sip::silent_contacts::SilentContacts;
+use crate::sip::target_names::TargetNames;
 use crate::site::Site;
 use crate::site::home_ports::HomePorts;
 
@@ -29,7 +29,7 @@ pub(crate) struct Located {
     /// Hosts that have sent 503 with Retry-After.
     pub(crate) resting: Arc<ExpiringAddresses>,
     pub(crate) silent_contacts: Arc<SilentContacts>,
-pub(crate) reconnections: Arc<Reconnections>,
+    pub(crate) reconnections: Arc<Reconnections>,
     pub(crate) network: Arc<dyn env::Network>,
     pub(crate) relay: Arc<dyn env::Relay>,
     pub(crate) ports: Arc<HomePorts>,
@@ -111,10 +111,10 @@ impl Bindings for Located {
     }
 
     fn is_silent(&self, host: trunk::Hop) -> bool {
- self.silent_contacts.contains(host)
-}
+        self.silent_contacts.contains(host)
+    }
 
-fn rests(&self, address: SocketAddr) -> bool {
+    fn rests(&self, address: SocketAddr) -> bool {
         self.resting.has(address)
     }
 

@@ -394,7 +394,7 @@ impl HomeKeeper {
                 undialled: self.undialled.clone(),
                 reconnections: self.calls.common.reconnections.clone(),
                 resting: self.calls.common.resting.clone(),
-silent_contacts: self.calls.common.silent_contacts.clone(),
+                silent_contacts: self.calls.common.silent_contacts.clone(),
                 network: self.site.world.network.clone(),
                 relay: self.site.world.relay.clone(),
                 target_names: self.source_names.targets.clone(),

@@ -113,7 +113,11 @@ impl Trunks {
     pub(crate) fn probe_contacts(&self, contacts: &Arc<SilentContacts>) {
         for host in contacts.take_due() {
             let (services, contacts) = (self.services.clone(), contacts.clone());
-            let target = trunk::SipTarget::at(trunk::Host::Ip(host.address.ip()), Some(host.address.port()), host.transport);
+            let target = trunk::SipTarget::at(
+                trunk::Host::Ip(host.address.ip()),
+                Some(host.address.port()),
+                host.transport,
+            );
             self.services.site().spawn("contact-probe", async move {
                 if services.examine(&target, None).await.status.is_some() {
                     contacts.remove(host);

@@ -58,6 +58,8 @@ pub(super) struct Context<'a> {
     pub has_stir: bool,
     /// When another conversation last used the trunk's only channel.
     pub channel_taken: Option<Instant>,
+    /// When its trunk last had as many legs to carriers as it may.
+    pub paid_legs_full: Option<Instant>,
     /// Whether the tenant's spending cap may refuse a leg.
     pub is_near_cap: bool,
 }

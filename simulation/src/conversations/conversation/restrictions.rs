@@ -28,6 +28,8 @@ pub(super) enum Restriction {
     Cap,
     /// The trunk has no free channel.
     Channel,
+    /// The trunk may have no further leg to a carrier.
+    PaidLegs,
     /// Only one of two calls that are to be joined has its recordings paused.
     Pause,
     /// The API has ended the call.
@@ -80,7 +82,8 @@ impl Restriction {
             Restriction::Unregistered => &[(&[409, 480], "delivery: no target")],
             Restriction::Cap => &[(&[402], "tenant.cap_per_day:"), (&[480], "can't be forwarded")],
             Restriction::Channel => &[(&[486, 503], "limits.concurrent:")],
-            Restriction::Pause => &[(&[403, 409], "pause or resume")],
+            Restriction::PaidLegs => &[(&[503], "limits.paid_legs:")],
+Restriction::Pause => &[(&[403, 409], "pause or resume")],
             Restriction::HangUp => &[(&[404, 409, 481, 487], "")],
             Restriction::UnknownSource | Restriction::OwnChannel => &[],
         };
@@ -131,6 +134,7 @@ impl Context<'_> {
             (Restriction::Deletion, has_applied(&[Feature::Delete])),
             (Restriction::Unregistered, self.hosts.is_registered() && has_applied(&[Feature::Delete])),
             (Restriction::Cap, self.is_near_cap),
+(Restriction::PaidLegs, self.paid_legs_full >= Some(since)),
             (Restriction::Channel, self.channel_taken >= Some(since)),
         ];
         all.into_iter().filter(|(_, applies)| *applies).map(|(restriction, _)| restriction).collect()

@@ -69,7 +69,7 @@ impl Generator<'_> {
             }
         }
         let [trunk, carrier, second_carrier] = parties;
-        TenantScript { trunk, carrier, second_carrier, conversations: Vec::new() }
+        TenantScript { trunk, carrier, second_carrier, paid_legs: None, conversations: Vec::new() }
     }
 
     fn conversation(&mut self, id: u8, enabled: &Features) -> Script {

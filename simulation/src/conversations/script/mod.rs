@@ -32,6 +32,9 @@ pub struct TenantScript {
     /// Those of the gateway that external targets are behind.
     #[serde(with = "crate::stored::text")]
     pub second_carrier: Features,
+    /// The `limits.paid_legs` of its trunk.
+    #[serde(default)]
+    pub paid_legs: Option<u32>,
     /// Its conversations.
     pub conversations: Vec<Script>,
 }

@@ -250,8 +250,14 @@ impl Dialer {
         let contact =
             offered.first().map(|it| format!(" (Contact {})", trunk::clipped(&it.uri))).unwrap_or_default();
         let (dialled, has_rung) = (plan.called.as_str(), self.has_progressed);
-        let mut followed =
-            settings.redirect.follow(response.status()?, has_rung, target, offered.clone(), &known, &forwards);
+        let mut followed = settings.redirect.follow(
+            response.status()?,
+            has_rung,
+            target,
+            offered.clone(),
+            &known,
+            &forwards,
+        );
         let redirection = Redirection { resources, from: target, settings, dialled, response, has_rung };
         for target in followed.iter_mut().flatten() {
             if target.redirected.as_ref().is_some_and(|it| !it.reauthorized) {
@@ -276,7 +282,8 @@ impl Dialer {
 
 /// Records the header fields of followed Contacts that their targets will not get.
 fn note_dropped_headers(cx: &mut Scope, offered: &[Offered], targets: &[Target]) {
-    let is_forwarded = targets.iter().filter_map(|target| target.redirected.as_ref()).any(|by| by.reauthorized);
+    let is_forwarded =
+        targets.iter().filter_map(|target| target.redirected.as_ref()).any(|by| by.reauthorized);
     let mut names = BTreeSet::new();
     for contact in offered {
         let own = targets.iter().find(|target| target.uri == contact.uri);

@@ -434,7 +434,9 @@ impl Dialer {
         // Hosts under Retry-After go last, as do silent ones. The order stays fixed while the call is at this target.
         if hosts.passed == 0 {
             let is_contact = self.is_at_contact();
-            let goes_last = |hop: &&Hop| context.bindings.rests(hop.address) || (is_contact && context.bindings.is_silent(**hop));
+            let goes_last = |hop: &&Hop| {
+                context.bindings.rests(hop.address) || (is_contact && context.bindings.is_silent(**hop))
+            };
             self.resting = hops.iter().filter(goes_last).map(|hop| hop.address).collect();
         }
         hops.sort_by_key(|hop| self.resting.contains(&hop.address));

@@ -55,7 +55,8 @@ fn check_owner(context: &Context, trunk: &Trunk, target: &Target, hop: Hop) -> R
     let is_proxied = trunk.outbound.proxy_of(target).is_some();
     let behind_proxy = || {
         let uri = sip::Uri::parse(target.uri.as_bytes()).ok()?;
-        let host = trunk::Host::parse(str::from_utf8(&sip::decode(uri.param(b"maddr").unwrap_or(uri.host))).ok()?)?;
+        let host =
+            trunk::Host::parse(str::from_utf8(&sip::decode(uri.param(b"maddr").unwrap_or(uri.host))).ok()?)?;
         Some(SocketAddr::new(host.ip()?, uri.port.unwrap_or(hop.transport.default_port())))
     };
     let Some(at) = (if is_proxied { behind_proxy() } else { Some(hop.address) }) else { return Ok(()) };

@@ -1,0 +1,45 @@
+//! The limits of a world beside its trunk's channels: paid legs, and the rates of the trunk and of its first gateway.
+
+use machine::Rng;
+use serde::{Deserialize, Serialize};
+
+use crate::plan::Plan;
+
+/// The further limits of a world.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Limits {
+    /// The trunk's `limits.paid_legs`.
+    pub paid_legs: Option<u32>,
+    /// The trunk's `limits.per_second`.
+    pub per_second: Option<u32>,
+    /// The first gateway's `limits.per_second`.
+    pub gateway_per_second: Option<u32>,
+    /// The first gateway's `limits.per_minute`.
+    pub gateway_per_minute: Option<u32>,
+}
+
+/// Gives a fifth of the worlds limits that their calls reach, and half of those with shards. Shards borrow only from large limits.
+pub(crate) fn draw(plan: &mut Plan) {
+    let mut rng = Rng::from_u64(plan.seed ^ SALT);
+    if rng.below(if plan.shard_size > 0 { 2 } else { 5 }) != 0 {
+        return;
+    }
+    let calls = plan.calls.len() as u64;
+    let per_second = calls / plan.calm.since(crate::plan::FIRST).as_secs().max(1);
+    let mut sometimes = |least: u64, spread: u64| {
+        let limit = (least + rng.below(spread + 1)).max(1) as u32;
+        (rng.below(2) == 0).then_some(limit)
+    };
+    plan.limits = Limits {
+        paid_legs: sometimes(calls / 8, calls / 4),
+        per_second: sometimes(per_second * 3 / 4, per_second / 2),
+        gateway_per_second: sometimes(per_second / 4, per_second / 2),
+        gateway_per_minute: sometimes(calls / 5, calls / 3),
+    };
+    for tenant in &mut plan.tenants {
+        tenant.paid_legs = sometimes(1, 2);
+    }
+}
+
+const SALT: u64 = 0x11A1_7500_0079_0000;
