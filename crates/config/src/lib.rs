@@ -56,6 +56,7 @@ mod toml;
 mod tree;
 mod visit;
 mod weak_passwords;
+mod without_effect;
 mod writer;
 
 use trunk::{Kind, Resource};
@@ -283,6 +284,7 @@ fn judge(loaded: &Loaded, problems: &mut Problems<'_>) {
     checks::resources(loaded, problems);
     routes::check(loaded, problems);
     weak_passwords::check(loaded, problems);
+    without_effect::check(loaded, problems);
     postgres::check_verification(loaded, problems);
     for (file, node, tree) in &loaded.nodes {
         checks::node(*file, node, tree, problems);

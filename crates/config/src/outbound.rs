@@ -1,6 +1,6 @@
 //! Checks `[trunk.outbound]`.
 
-use trunk::settings::{Outbound, RequestUser};
+use trunk::settings::Outbound;
 use trunk::{Gateway, SipTarget, TargetSpec, Transport, Trunk};
 
 use crate::consistent::Consistent;
@@ -37,10 +37,6 @@ pub(crate) fn parameter(text: &str) -> Option<Complaint> {
 /// Checks a gateway's table against its targets and accounts.
 pub(crate) fn of_gateway(gateway: &Gateway, v: &mut impl Visit) {
     fits(&gateway.outbound, gateway.targets.iter(), !gateway.accounts.is_empty(), v);
-    if gateway.outbound.request_user == RequestUser::Number {
-        let hint = "its Request-URI has the number unless its target has a user";
-        v.complain("outbound", Complaint::new("`request_user` is for trunks that register", hint));
-    }
 }
 
 /// The same for a trunk.

@@ -13,6 +13,7 @@ use crate::node::NodeFile;
 use crate::out::{Out, inline};
 use crate::schema;
 use crate::visit::{Complaint, Rule, Visit};
+use crate::without_effect;
 
 const MEANINGS: &str = include_str!("meanings.toml");
 
@@ -31,6 +32,16 @@ struct Row {
 impl Row {
     fn key(&self) -> Key {
         Key { table: header(&self.table), name: self.key }
+    }
+
+    /// The sentence that follows the meaning of a shared key which has an effect under one kind only.
+    fn restriction(&self) -> &'static str {
+        let Some(table) = self.table.strip_prefix("trunk.") else { return "" };
+        match without_effect::only_kind(&format!("{table}.{}", self.key)) {
+            Some(Kind::Trunk) => " Trunks only.",
+            Some(_) => " Gateways only.",
+            None => "",
+        }
     }
 }
 
@@ -199,8 +210,8 @@ fn write_tables(rows: &[Row], meanings: &Meanings, page: &mut String) {
         }
         let meaning = meanings.get(table).and_then(|notes| notes.get(row.key)).map(String::as_str);
         let default = row.default.as_ref().map_or_else(|| "needed".to_owned(), shown);
-        let _ =
-            writeln!(page, "| `{}` | {} | {default} | {} |", row.key, row.what, meaning.unwrap_or_default());
+        let meaning = format!("{}{}", meaning.unwrap_or_default(), row.restriction());
+        let _ = writeln!(page, "| `{}` | {} | {default} | {meaning} |", row.key, row.what);
     }
 }
 
@@ -265,7 +276,8 @@ const RESOURCES: &str = "
 ## The resource file
 
 A resource is replaced as a whole when it is applied; resources that a file does not name stay as they are. Defaults of a trunk's tables come from its `profile`; the table shows those of `generic`, and
-`banyan get profiles -o toml` prints all. Every `[trunk.X]` table may stand under a gateway too, as `[gateway.X]`.
+`banyan get profiles -o toml` prints all. Every `[trunk.X]` table may stand under a gateway too, as `[gateway.X]`. A key that is marked *Trunks only* or
+*Gateways only* has no effect under the other kind. There, `check` and `apply` warn of any value but its default.
 ";
 
 #[cfg(test)]

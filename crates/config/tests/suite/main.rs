@@ -7,3 +7,4 @@ mod node_mistakes;
 mod priced_by_hand;
 mod print_and_parse;
 mod round_trip;
+mod without_effect;
