@@ -4,12 +4,13 @@ use super::Table;
 use super::at_node::{self, SignIn};
 use super::ladder::{CONTACT, invited, response};
 use super::pure::{
-    ASKED, Asked, CARRIERS, IT, answered, asked, formats, from_it, last, record, shown, to_it, who,
+    ASKED, Asked, CARRIERS, answered, asked, formats, from_it, last, record, shown, to_it, who,
 };
+use super::subject::Subject;
 use crate::observe::archive;
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![trunk(), account(), access(), demands()]
+    vec![trunk(), account(), sources(), access(), demands(), registration()]
 }
 
 /// Lines of a trunk's own table by which its address is known.
@@ -67,13 +68,6 @@ fn trunk() -> Table {
         })
 }
 
-/// The warnings in the record of an established call from `it`.
-pub(super) fn warnings(text: &str) -> String {
-    let mut w = from_it(text, "");
-    w.commit();
-    w.record.expect("it goes on").admit.facts.warnings.join(", ")
-}
-
 /// The place where the messages of a call from `it` are stored.
 pub(super) fn kept(text: &str) -> String {
     let mut w = from_it(text, "");
@@ -94,23 +88,33 @@ fn account() -> Table {
         })
 }
 
+fn sources() -> Table {
+    let in_network = |it: &Subject| it.with("access.networks = ['192.0.2.0/24']\n").identifies(&ASKED);
+    let identified = |it: &Subject| it.identifies(&ASKED);
+    Table::new("[trunk.access]")
+        .shared("networks", [("['192.0.2.0/24']", "it"), ("['198.51.100.0/24']", "nobody")], identified)
+        .shared("hosts", [("['pbx.example.com']", "it"), ("['x.example.com']", "nobody")], identified)
+        .shared("ports", [("[5060]", "it"), ("[5070]", "nobody")], in_network)
+        .shared("transports", [("['udp']", "it"), ("['tls']", "nobody")], in_network)
+        .shared("ipv6", [("true", "it"), ("false", "nobody")], |it| {
+            let asked = Asked { source: "[2001:db8::1]:5060", ..ASKED };
+            it.with("access.networks = ['2001:db8::/32']\n").identifies(&asked)
+        })
+}
+
+fn registration() -> Table {
+    const REGISTERS: &str = "[[gateway]]\nname = 'it'\ntargets = ['sip:AT-IT']\nregister = true\n\
+        account = [{ username = 'it', password = 'secret' }]\n";
+    Table::new("[gateway.access]").key("expires_max", [("3600", "3600"), ("600", "600")], |it| {
+        at_node::requested_expiry(&format!("{REGISTERS}{it}"))
+    })
+}
+
 fn access() -> Table {
     const BY_ADDRESS: &str = "auth = ['address']\n";
     let by_address = |it: &str| who(&format!("{OPEN}{it}{NETWORK}{BY_ADDRESS}"), &ASKED);
     let prefixed = Asked { called: "12345678*+31301111111", ..ASKED };
     Table::new("[trunk.access]")
-        .key("networks", [("['192.0.2.0/24']", "trunk it"), ("['198.51.100.0/24']", "nobody")], |it| {
-            who(&format!("{OPEN}{it}{BY_ADDRESS}"), &ASKED)
-        })
-        .key("hosts", [("['pbx.example.com']", "trunk it"), ("['x.example.com']", "nobody")], |it| {
-            who(&format!("{OPEN}{it}{BY_ADDRESS}"), &ASKED)
-        })
-        .key("ports", [("[5060]", "trunk it"), ("[5070]", "nobody")], by_address)
-        .key("transports", [("['udp']", "trunk it"), ("['tls']", "nobody")], by_address)
-        .key("ipv6", [("true", "trunk it"), ("false", "nobody")], |it| {
-            let text = format!("{OPEN}{it}networks = ['2001:db8::/32']\n{BY_ADDRESS}");
-            who(&text, &Asked { source: "[2001:db8::1]:5060", ..ASKED })
-        })
         .key("auth", [("['address']", "trunk it"), ("['digest']", "challenged")], |it| {
             who(&format!("{OPEN}{it}{NETWORK}"), &ASKED)
         })
@@ -157,12 +161,10 @@ fn demands() -> Table {
                 invite.replace("INVITE", "OPTIONS")
             })
         })
-        .key("interface", [("'inside'", "10.0.0.1:5060"), ("'absent'", "203.0.113.1:5060")], |it| {
-            let mut w = to_it(
-                &format!("[[trunk]]\nname = 'it'\ndelivery.targets = ['sip:198.51.100.1:5060']\n{it}"),
-                "",
-            );
-            asked(&mut w).from.to_string()
+        .shared("interface", [("'inside'", "10.0.0.1:5060"), ("'absent'", "203.0.113.1:5060")], |it| {
+            // The ladder's home has this interface only if a trunk names it.
+            let it = it.with("[[trunk]]\nname = 'other'\naccess.interface = 'inside'\n");
+            asked(&mut it.is_called("")).from.to_string()
         })
         .key("register", [("true", "200 for 100 s"), ("false", "403")], registers(100))
         .key("bindings", [("1", "1 bound"), ("2", "2 bound")], |it| {
@@ -170,19 +172,19 @@ fn demands() -> Table {
         })
         .key("expires_min", [("30", "200 for 100 s"), ("200", "423")], registers(100))
         .key("expires_max", [("3600", "200 for 900 s"), ("600", "200 for 600 s")], registers(900))
-        .key(
+        .shared(
             "methods",
             [
                 ("['INVITE', 'BYE', 'UPDATE']", "INVITE, ACK, CANCEL, BYE, OPTIONS, PRACK, UPDATE"),
                 ("['INVITE', 'BYE']", "INVITE, ACK, CANCEL, BYE, OPTIONS, PRACK"),
             ],
-            |it| asked(&mut from_it(&format!("{IT}{it}{CARRIERS}"), "")).get("Allow"),
+            |it| asked(&mut it.calls("")).get("Allow"),
         )
-        .key("unsupported_method", [("'405'", "405"), ("'ignore'", "nothing")], |it| {
-            at_node::answer(&format!("{AT}{it}{BY_ADDRESS}"), |invite| invite.replace("INVITE", "MESSAGE"))
+        .shared("unsupported_method", [("'405'", "405"), ("'ignore'", "nothing")], |it| {
+            at_node::answer(&it.at_node(), |invite| invite.replace("INVITE", "MESSAGE"))
         })
-        .key("extensions", [("['timer', '100rel']", "by PRACK"), ("['timer']", "plain")], |it| {
-            let mut w = from_it(&format!("{IT}{it}{CARRIERS}"), "Supported: 100rel\r\n");
+        .shared("extensions", [("['timer', '100rel']", "by PRACK"), ("['timer']", "plain")], |it| {
+            let mut w = it.calls("Supported: 100rel\r\n");
             let invite = asked(&mut w);
             let lines = format!("{CONTACT}Require: 100rel\r\nRSeq: 77\r\n");
             w.receive(&invite.to.to_string(), &response(&invite, "183 Session Progress", "b1", &lines, ""));

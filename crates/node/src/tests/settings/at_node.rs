@@ -63,7 +63,8 @@ pub(super) fn play(text: &str, then: impl AsyncFnOnce(&Bench, &Peer) -> String) 
             })
             .await;
         let it = Peer::bind("127.0.0.8:0".parse().expect("literal")).await;
-        bench.apply(&text.replace("AT-IT", &it.at.to_string())).await;
+        let text = text.replace("AT-IT", &it.at.to_string());
+        bench.apply(&text.replace("AT-CALLEE", &bench.callee.at.to_string())).await;
         if text.contains("[stir]") {
             bench.until("the key is read", || papers.is_read.load(Ordering::Relaxed)).await;
         }
@@ -155,14 +156,34 @@ pub(super) fn second_call(text: &str) -> String {
         it.send(bench.sip, &invite("one", 1, it.at)).await;
         bench.callee.expect("INVITE ").await;
         it.send(bench.sip, &invite("two", 1, it.at)).await;
-        loop {
-            let answer = it.expect("SIP/2.0 ").await;
-            if header(&answer, "Call-ID") == "two@test" {
-                let again = if answer.contains("\r\nRetry-After:") { ", later" } else { "" };
-                return status(&answer) + again;
-            }
-        }
+        response_to_second(it).await
     })
+}
+
+/// Two outbound calls can take only the gateway `it`. Returns the same as [`second_call`].
+pub(super) fn second_call_to_it(text: &str) -> String {
+    play(text, async |bench, it| {
+        bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
+        let first = it.expect("INVITE ").await;
+        it.refuse(bench.sip, &first, "100 Trying", "").await;
+        bench.caller.send(bench.sip, &invite("two", 1, bench.caller.at)).await;
+        response_to_second(&bench.caller).await
+    })
+}
+
+async fn response_to_second(caller: &Peer) -> String {
+    loop {
+        let answer = caller.expect("SIP/2.0 ").await;
+        if header(&answer, "Call-ID") == "two@test" {
+            let again = if answer.contains("\r\nRetry-After:") { ", later" } else { "" };
+            return status(&answer) + again;
+        }
+    }
+}
+
+/// The node registers with the gateway `it`. Returns the expiry that it asks for.
+pub(super) fn requested_expiry(text: &str) -> String {
+    play(text, async |_, it| header(&it.expect("REGISTER ").await, "Expires").to_owned())
 }
 
 /// Two outbound calls prefer the gateway `it`. Returns the destination of the second.
@@ -205,10 +226,21 @@ pub(super) fn name_shown(text: &str) -> String {
 pub(super) fn signature(text: &str) -> String {
     play(text, async |bench, it| {
         it.send(bench.sip, &invite("one", 1, it.at)).await;
-        let asked = bench.callee.expect("INVITE ").await;
-        let info = asked.split("info=<").nth(1).and_then(|rest| rest.split('>').next());
-        info.unwrap_or("not signed").to_owned()
+        certificate_url(&bench.callee.expect("INVITE ").await)
     })
+}
+
+/// The same for an outbound call through the gateway `it`.
+pub(super) fn signature_to_it(text: &str) -> String {
+    play(text, async |bench, it| {
+        bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
+        certificate_url(&it.expect("INVITE ").await)
+    })
+}
+
+fn certificate_url(invite: &str) -> String {
+    let info = invite.split("info=<").nth(1).and_then(|rest| rest.split('>').next());
+    info.unwrap_or("not signed").to_owned()
 }
 
 /// The private half of the key of RFC 8225 §A.2.

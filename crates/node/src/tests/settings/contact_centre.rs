@@ -1,16 +1,21 @@
 //! Settings for transcoding, look-ups and recording.
 
+use trunk::Kind;
+
 use super::Table;
 use super::ladder::{CALLER, World, from_caller, picked_up, response};
-use super::pure::{CALLED, CARRIERS, IT, asked, formats, from_it, to_it};
+use super::pure::{asked, call, formats, to_it};
+use super::subject::Subject;
 
 pub(super) fn tables() -> Vec<Table> {
     vec![transcoding(), lookups(), recording()]
 }
 
 fn transcoding() -> Table {
-    Table::new("[trunk.media]").key("transcode", [("'auto'", "9 101"), ("'never'", "488")], |it| {
-        let mut w = to_it(&format!("{CALLED}{it}codecs = ['G722']\n"), "");
+    Table::new("[trunk.media]").shared("transcode", [("'auto'", "9 101"), ("'never'", "488")], |it| {
+        // Without the route, the next gateway would take the call as it is.
+        let route = "[[route]]\nname = 'all'\ngateways = ['it']\n";
+        let mut w = it.with("media.codecs = ['G722']\n").with_under(Kind::Gateway, route).is_called("");
         w.commit_all();
         if w.take("SIP/2.0 488").is_empty() { formats(&asked(&mut w).body()) } else { "488".to_owned() }
     })
@@ -37,44 +42,36 @@ fn connect(w: &mut World) {
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
 }
 
-fn answered(it: &str) -> World {
-    let mut w = from_it(&format!("{IT}{it}{CARRIERS}"), "");
+fn answered(it: &Subject) -> World {
+    let mut w = it.calls("");
     connect(&mut w);
     w.commit_all();
     w
 }
 
-fn recorders(it: &str) -> String {
+fn recorders(it: &Subject) -> String {
     let invites = answered(it).take("INVITE");
     invites.iter().map(|it| it.to.ip().to_string()).collect::<Vec<_>>().join(" ")
 }
 
 fn recording() -> Table {
     Table::new("[trunk.recording]")
-        .key("siprec", [("[]", ""), ("['sip:203.0.113.7']", "203.0.113.7")], recorders)
-        .key("siprec_mode", [("'fallback'", "203.0.113.7"), ("'all'", "203.0.113.7 203.0.113.8")], |it| {
-            recorders(&format!("{it}siprec = ['sip:203.0.113.7', 'sip:203.0.113.8']\n"))
+        .shared("siprec", [("[]", ""), ("['sip:203.0.113.7']", "203.0.113.7")], recorders)
+        .shared("siprec_mode", [("'fallback'", "203.0.113.7"), ("'all'", "203.0.113.7 203.0.113.8")], |it| {
+            recorders(&it.with("recording.siprec = ['sip:203.0.113.7', 'sip:203.0.113.8']\n"))
         })
-        .key("siprec_srtp", [("true", "2 keys"), ("false", "0 keys")], |it| {
-            let resources =
-                super::pure::resources(&format!("{IT}{it}siprec = ['sips:203.0.113.7']\n{CARRIERS}"));
+        .shared("siprec_srtp", [("true", "2 keys"), ("false", "0 keys")], |it| {
+            let resources = it.with("recording.siprec = ['sips:203.0.113.7']\n").as_caller();
             let over = [trunk::Transport::Udp, trunk::Transport::Tls];
-            let mut w = World::begun(
-                super::pure::trunk("it"),
-                CALLER,
-                &super::pure::call(""),
-                resources,
-                None,
-                &over,
-            );
+            let mut w = World::begun(it.party(), CALLER, &call(""), resources, None, &over);
             connect(&mut w);
             format!("{} keys", asked(&mut w).body().matches("a=crypto:1 ").count())
         })
-        .key("file", [("'off'", "0 files"), ("'wav'", "1 files")], |it| {
+        .shared("file", [("'off'", "0 files"), ("'wav'", "1 files")], |it| {
             format!("{} files", answered(it).attached)
         })
-        .key("required", [("false", "0 BYE"), ("true", "2 BYE")], |it| {
-            let mut w = answered(&format!("{it}siprec = ['sip:203.0.113.7']\n"));
+        .shared("required", [("false", "0 BYE"), ("true", "2 BYE")], |it| {
+            let mut w = answered(&it.with("recording.siprec = ['sip:203.0.113.7']\n"));
             let invite = asked(&mut w);
             w.receive("203.0.113.7:5060", &response(&invite, "503 Service Unavailable", "r1", "", ""));
             w.commit_all();

@@ -2,12 +2,17 @@
 
 use std::time::Duration;
 
+use trunk::Kind;
+
 use super::Table;
-use super::ladder::{World, connected, response};
-use super::pure::{CALLED, CARRIERS, IT, answered, asked, from_it, last, rung_and_answered, shown, to_it};
+use super::ladder::{CALLER, World, connected, response};
+use super::pure::{
+    CARRIERS, IT, answered, asked, call, from_it, gateway, last, resources, rung_and_answered, shown, to_it,
+};
+use super::subject::Subject;
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![delivery(), tries(), redirect(), forwards()]
+    vec![delivery(), tries(), unmatched(), redirect(), forwards()]
 }
 
 // RFC 3261 §16.7, step 6: a 503 is not forwarded. The caller gets 500.
@@ -15,13 +20,11 @@ pub(super) fn tables() -> Vec<Table> {
 const FIRST: &str = "INVITE to 198.51.100.1";
 const SECOND: &str = "INVITE to 198.51.100.2";
 const HEAD: &str = "[[trunk]]\nname = 'it'\n";
-/// Lines of `[trunk.delivery]`.
+/// A line of `[trunk.delivery]`.
 const TARGETS: &str = "targets = ['sip:198.51.100.1']\n";
-const FAILOVER: &str = "failover = ['sip:198.51.100.2']\n";
 
 fn delivery() -> Table {
-    let busy =
-        |it: &str, status| answered(&mut to_it(&format!("{HEAD}{it}{TARGETS}{FAILOVER}"), ""), status, "");
+    let busy = |it: &Subject, status| answered(&mut it.is_called(""), status, "");
     Table::new("[trunk.delivery]")
         .key("targets", [("['sip:198.51.100.1']", FIRST), ("['sip:198.51.100.2']", SECOND)], |it| {
             last(&mut to_it(&format!("{HEAD}{it}"), ""))
@@ -29,22 +32,22 @@ fn delivery() -> Table {
         .key("failover", [("['sip:198.51.100.2']", SECOND), ("[]", "500 to 192.0.2.1")], |it| {
             answered(&mut to_it(&format!("{HEAD}{it}{TARGETS}"), ""), "503 Service Unavailable", "")
         })
-        .key("failover_on", [("['404']", SECOND), ("['5xx']", "404 to 192.0.2.1")], move |it| {
+        .shared("failover_on", [("['404']", SECOND), ("['5xx']", "404 to 192.0.2.1")], move |it| {
             busy(it, "404 Not Found")
         })
-        .key("stop_on", [("['486']", SECOND), ("['503']", "500 to 192.0.2.1")], move |it| {
+        .shared("stop_on", [("['486']", SECOND), ("['503']", "500 to 192.0.2.1")], move |it| {
             busy(it, "503 Service Unavailable")
         })
-        .key("after_progress", [("'continue'", SECOND), ("'stop'", "500 to 192.0.2.1")], |it| {
-            let mut w = to_it(&format!("{HEAD}{it}{TARGETS}{FAILOVER}"), "");
+        .shared("after_progress", [("'continue'", SECOND), ("'stop'", "500 to 192.0.2.1")], |it| {
+            let mut w = it.is_called("");
             rung_and_answered(&mut w, "503 Service Unavailable", "")
         })
 }
 
 fn tries() -> Table {
     Table::new("[trunk.delivery]")
-        .key("tries", [("1", SECOND), ("2", FIRST)], |it| {
-            let mut w = to_it(&format!("{HEAD}{it}{TARGETS}{FAILOVER}"), "");
+        .shared("tries", [("1", SECOND), ("2", FIRST)], |it| {
+            let mut w = it.is_called("");
             answered(&mut w, "503 Service Unavailable", "")
         })
         .key("caller_id", [("'original'", "+31201234567"), ("'own'", "+31207777777")], |it| {
@@ -64,14 +67,23 @@ fn tries() -> Table {
         })
 }
 
+fn unmatched() -> Table {
+    let cases = [("'404'", "404 to 192.0.2.1"), ("'480'", "480 to 192.0.2.1")];
+    Table::new("[gateway.delivery]").key("unmatched", cases, |it| {
+        let resources = resources(&format!("[[gateway]]\nname = 'it'\ntargets = ['sip:192.0.2.1']\n{it}"));
+        last(&mut World::by(gateway("it"), CALLER, &call(""), resources))
+    })
+}
+
 const MOVED: &str = "302 Moved Temporarily";
 const CONTACT: &str = "Contact: <sip:1@198.51.100.9?Subject=sales>\r\n";
+const FOLLOWED: &str = "redirect.follow = true\n";
 const SENT_ON: &str = "INVITE to 198.51.100.9";
 const NOT_SENT_ON: &str = SECOND;
 
 /// A server redirects a call.
-fn moved(it: &str, lines: &str) -> World {
-    let mut w = to_it(&format!("{CALLED}{it}{lines}{CARRIERS}"), "Subject: mine\r\n");
+fn moved(it: &Subject, lines: &str) -> World {
+    let mut w = it.with(lines).is_called("Subject: mine\r\n");
     let invite = asked(&mut w);
     w.sent.clear();
     w.receive(&invite.to.to_string(), &response(&invite, MOVED, "r1", CONTACT, ""));
@@ -80,44 +92,44 @@ fn moved(it: &str, lines: &str) -> World {
 }
 
 fn redirect() -> Table {
-    const TRUSTED: &str = "trusted = ['198.51.100.9']\n";
-    const FOLLOWED: &str = "follow = true\n";
+    const TRUSTED: &str = "redirect.trusted = ['198.51.100.9']\n";
     Table::new("[trunk.redirect]")
-        .key("follow", [("true", SENT_ON), ("false", NOT_SENT_ON)], |it| last(&mut moved(it, TRUSTED)))
-        .key("trusted", [("['198.51.100.9']", SENT_ON), ("['198.51.100.7']", NOT_SENT_ON)], |it| {
+        .shared("follow", [("true", SENT_ON), ("false", NOT_SENT_ON)], |it| last(&mut moved(it, TRUSTED)))
+        .shared("trusted", [("['198.51.100.9']", SENT_ON), ("['198.51.100.7']", NOT_SENT_ON)], |it| {
             last(&mut moved(it, FOLLOWED))
         })
-        .key("deny", [("[]", SENT_ON), ("['198.51.100.8/31']", NOT_SENT_ON)], |it| {
+        .shared("deny", [("[]", SENT_ON), ("['198.51.100.8/31']", NOT_SENT_ON)], |it| {
             last(&mut moved(it, &format!("{FOLLOWED}{TRUSTED}")))
         })
-        .key("max_hops", [("1", SENT_ON), ("0", NOT_SENT_ON)], |it| {
+        .shared("max_hops", [("1", SENT_ON), ("0", NOT_SENT_ON)], |it| {
             last(&mut moved(it, &format!("{FOLLOWED}{TRUSTED}")))
         })
-        .key("embedded_headers", [("'drop'", "mine"), ("'honour'", "sales")], |it| {
+        .shared("embedded_headers", [("'drop'", "mine"), ("'honour'", "sales")], |it| {
             asked(&mut moved(it, &format!("{FOLLOWED}{TRUSTED}"))).get("Subject")
         })
-        .key("after_progress", [("'continue'", SENT_ON), ("'stop'", "480 to 192.0.2.1")], |it| {
-            let mut w = to_it(&format!("{CALLED}{it}{FOLLOWED}{TRUSTED}"), "");
+        .shared("after_progress", [("'continue'", SENT_ON), ("'stop'", "480 to 192.0.2.1")], |it| {
+            let mut w = it.with(FOLLOWED).with(TRUSTED).is_called("");
             rung_and_answered(&mut w, MOVED, CONTACT)
         })
 }
 
 /// Calls that are redirected to untrusted hosts, and placed as calls of a trunk.
 fn forwards() -> Table {
-    const FOLLOWED: &str = "follow = true\n";
     const OTHER: &str = "[[trunk]]\nname = 'other'\ncaller_ids = ['+31201234567']\n";
     let stranger = "Contact: <sip:+31302222222@203.0.113.66>\r\n";
     Table::new("[trunk.redirect]")
-        .key("untrusted", [("'reauthorize'", "+31302222222"), ("'reject'", "+31301111111")], move |it| {
-            let mut w = to_it(&format!("{CALLED}{it}{FOLLOWED}{CARRIERS}"), "");
+        .shared("untrusted", [("'reauthorize'", "+31302222222"), ("'reject'", "+31301111111")], move |it| {
+            // A trunk forwards as itself.
+            let it = it.with(FOLLOWED).with_under(Kind::Gateway, "redirect.reauthorize_as = 'pbx'\n");
+            let mut w = it.is_called("");
             let invite = asked(&mut w);
             w.receive(&invite.to.to_string(), &response(&invite, MOVED, "r1", stranger, ""));
             let again = asked(&mut w);
             again.start().split(['@', ':']).nth(1).unwrap_or_default().to_owned()
         })
-        .key("reauthorize_as", [("'it'", "it"), ("'other'", "other")], move |it| {
-            let text = format!("{CALLED}{it}{FOLLOWED}untrusted = 'reauthorize'\n{OTHER}{CARRIERS}");
-            let mut w = to_it(&text, "");
+        .shared("reauthorize_as", [("'pbx'", "pbx"), ("'other'", "other")], move |it| {
+            let mut w =
+                it.with(&format!("{FOLLOWED}redirect.untrusted = 'reauthorize'\n{OTHER}")).is_called("");
             answered(&mut w, MOVED, stranger);
             w.take("");
             let forwarded = w

@@ -3,30 +3,31 @@
 use super::Table;
 use super::ladder::{CALLER, Sent, from_caller};
 use super::outbound::{CARRIER, all, answer};
-use super::pure::{CALLED, IT, asked, from_it, shown, to_it};
+use super::pure::{IT, asked, from_it, shown};
+use super::subject::Subject;
 
 pub(super) fn tables() -> Vec<Table> {
     let with = |more: &'static str| {
-        move |it: &str| all(&asked(&mut to_it(&format!("{CALLED}{it}{more}"), LINES)), "X-A").join(",")
+        move |it: &Subject| all(&asked(&mut it.with(more).is_called(LINES)), "X-A").join(",")
     };
     const SET: &str = "header = 'X-A'\nvalue = 'new'\n";
     vec![
         Table::new("[[trunk.headers.rule]]")
-            .key("header", [("'x-a'", ""), ("'X-B'", "1,22")], with("action = 'remove'\n"))
-            .key("action", [("'set'", "new"), ("'add'", "1,22,new")], with(SET))
-            .key(
+            .shared("header", [("'x-a'", ""), ("'X-B'", "1,22")], with("action = 'remove'\n"))
+            .shared("action", [("'set'", "new"), ("'add'", "1,22,new")], with(SET))
+            .shared(
                 "from",
                 [("'X-B'", "b"), ("'Request-URI'", "sip:+31301111111@198.51.100.1:5060")],
                 with("header = 'X-A'\naction = 'copy'\n"),
             )
-            .key("matches", [("'^.$'", "new,22"), ("'^..$'", "1,new")], with(SET))
-            .key(
+            .shared("matches", [("'^.$'", "new,22"), ("'^..$'", "1,new")], with(SET))
+            .shared(
                 "value",
                 [("'{1}-{0}'", "1,2-22"), ("'{call.to}'", "1,+31301111111")],
                 with("header = 'X-A'\nmatches = '(2)2'\n"),
             )
-            .key("direction", [("'out'", "new"), ("'in'", "1,22")], with(SET))
-            .key("messages", [("['invite']", "new"), ("['bye']", "1,22")], with(SET)),
+            .shared("direction", [("'out'", "new"), ("'in'", "1,22")], with(SET))
+            .shared("messages", [("['invite']", "new"), ("['bye']", "1,22")], with(SET)),
     ]
 }
 

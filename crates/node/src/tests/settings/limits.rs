@@ -2,17 +2,21 @@
 
 use config::Source;
 
-use super::Table;
-use super::at_node::{overflow, second_call};
+use super::at_node::{overflow, second_call, second_call_to_it};
 use super::pure::{CALLED, CARRIERS, IT, resources, trunk};
+use super::{Case, Table};
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![limits(), destinations(), answers()]
+    vec![limits(), gateway_limits(), destinations(), answers(), gateway_answers()]
 }
 
 /// A trunk at a node that is known by its address.
 const AT: &str = "[[trunk]]\nname = 'it'\ncaller_ids = ['+31201234567']\nmedia.mode = 'direct'\n\
     access.networks = ['127.0.0.8/32']\naccess.auth = ['address']\n";
+
+/// The rest of a gateway at a node that is tried before the carrier.
+pub(super) const PREFERRED: &str =
+    "name = 'it'\ntargets = ['sip:AT-IT']\npriority = 1\nmedia.mode = 'direct'\n";
 
 fn limits() -> Table {
     let second = |it: &str| second_call(&format!("{AT}{it}"));
@@ -44,15 +48,26 @@ fn limits() -> Table {
                 slots => format!("{slots} slots"),
             }
         })
-        .key(
+        .shared(
             "expected_peak",
             [("5", ""), ("6", "concurrent = 10 is less than twice the expected peak of 6")],
             |it| {
-                let text = format!("{IT}{it}concurrent = 10\n{CARRIERS}");
+                let text = it.with("limits.concurrent = 10\n").alone();
                 let checked = config::check(&[Source { path: "r.toml".to_owned(), text }]);
                 checked.problems.into_iter().map(|problem| problem.message).collect::<Vec<_>>().join(", ")
             },
         )
+}
+
+fn gateway_limits() -> Table {
+    const CASES: [Case; 2] = [("2", "it"), ("1", "the carrier")];
+    let second = |it: &str| overflow(&format!("[[gateway]]\n{PREFERRED}{it}"));
+    Table::new("[gateway.limits]")
+        .key("concurrent", CASES, second)
+        .key("per_minute", CASES, second)
+        .key("per_hour", CASES, second)
+        .key("per_day", CASES, second)
+        .key("per_week", CASES, second)
 }
 
 fn destinations() -> Table {
@@ -91,7 +106,19 @@ fn answers() -> Table {
     )
 }
 
+/// The response when the only gateway of a route is full.
+fn gateway_answers() -> Table {
+    const ROUTE: &str = "[[route]]\nname = 'all'\ngateways = ['it']\n";
+    let second =
+        |it: &str| second_call_to_it(&format!("{ROUTE}[[gateway]]\n{PREFERRED}concurrent = 1\n{it}"));
+    Table::new("[gateway.answers]").key("concurrent", [("'480'", "480"), ("'603'", "603")], second).key(
+        "retry_after",
+        [("false", "486"), ("true", "486, later")],
+        second,
+    )
+}
+
 /// Calls at once of a gateway, by either of its keys for them.
 pub(super) fn gateway(it: &str) -> String {
-    overflow(&format!("{it}name = 'it'\ntargets = ['sip:AT-IT']\npriority = 1\nmedia.mode = 'direct'\n"))
+    overflow(&format!("{it}{PREFERRED}"))
 }

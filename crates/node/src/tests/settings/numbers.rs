@@ -1,25 +1,24 @@
 //! Settings for trusting, presenting and storing numbers and names.
 
-use super::Table;
-use super::access::warnings;
 use super::at_node;
 use super::ladder::{CALLER, World};
+use super::limits::PREFERRED;
 use super::pure::{
     CALLED, CARRIERS, IT, asked, call, from_it, gateway, last, record, resources, shown, to_it, trunk,
 };
+use super::{Case, Table};
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![identity(), names(), verstat(), attestation(), headers(), number()]
+    vec![identity(), names(), gateway_identity(), attestation(), headers(), number()]
 }
 
 /// Two header fields that name the caller.
 const SAID: &str = "P-Asserted-Identity: <sip:+31202222222@192.0.2.1>\r\n";
-const BOTH: &str = "[[trunk]]\nname = 'it'\ncaller_ids = ['+31201234567', '+31202222222']\n";
 
 fn identity() -> Table {
     Table::new("[trunk.identity]")
-        .key("accept", [("['pai', 'from']", "+31202222222"), ("['from']", "+31201234567")], |it| {
-            shown(&asked(&mut from_it(&format!("{BOTH}{it}{CARRIERS}"), SAID)))
+        .shared("accept", [("['pai', 'from']", "+31202222222"), ("['from']", "+31201234567")], |it| {
+            shown(&asked(&mut it.calls(SAID)))
         })
         .key("require", [("[]", "INVITE to 198.51.100.1"), ("['pai']", "403 to 192.0.2.1")], |it| {
             last(&mut from_it(&format!("{IT}{it}{CARRIERS}"), ""))
@@ -50,31 +49,33 @@ fn dials(text: &str, called: &str) -> String {
     last(&mut World::by(trunk("it"), CALLER, &invite, resources(text)))
 }
 
+const SIGNED: &str = "[stir]\nkey = '/etc/banyan/stir.pem'\ncertificate_url = 'https://it.example/one.pem'\n";
+const SIGNATURES: [Case; 2] =
+    [("{ sign = 'auto' }", "https://it.example/one.pem"), ("{ sign = 'off' }", "not signed")];
+
 fn names() -> Table {
     const NUMBER: &str = "[[number]]\ne164 = '+31207000001'\ntrunk = 'it'\n\
         [cnam]\nurl = 'https://names.example/one?number={number}'\n";
-    const SIGNED: &str =
-        "[stir]\nkey = '/etc/banyan/stir.pem'\ncertificate_url = 'https://it.example/one.pem'\n";
     const AT: &str = "[[trunk]]\nname = 'it'\ncaller_ids = ['+31201234567']\nmedia.mode = 'direct'\n\
         access.networks = ['127.0.0.8/32']\naccess.auth = ['address']\ndelivery.targets = ['sip:AT-IT']\n";
     Table::new("[trunk.identity]")
-        .key("display_name", [("'pass'", "\"Al\""), ("'none'", "")], |it| {
-            let from = asked(&mut from_it(&format!("{IT}{it}{CARRIERS}"), "")).get("From");
+        .shared("display_name", [("'pass'", "\"Al\""), ("'none'", "")], |it| {
+            let from = asked(&mut it.calls("")).get("From");
             from.split('<').next().unwrap_or_default().trim().to_owned()
         })
         .key("cnam_lookup", [("false", "none"), ("true", "JANE DOE")], |it| {
             at_node::name_shown(&format!("{AT}{it}{NUMBER}"))
         })
-        .key(
+        .shared(
             "charge_info",
             [("false", ""), ("true", "identity.charge_info: a toll-free caller ID without P-Charge-Info")],
-            |it| warnings(&format!("[[trunk]]\nname = 'it'\ncaller_ids = ['+18335550100']\n{it}{CARRIERS}")),
+            |it| {
+                let mut w = it.sends(&call("").replace("+31201234567", "+18335550100"));
+                w.commit();
+                w.record.expect("it goes on").admit.facts.warnings.join(", ")
+            },
         )
-        .key(
-            "stir",
-            [("{ sign = 'auto' }", "https://it.example/one.pem"), ("{ sign = 'off' }", "not signed")],
-            |it| at_node::signature(&format!("{AT}{it}{SIGNED}")),
-        )
+        .key("stir", SIGNATURES, |it| at_node::signature(&format!("{AT}{it}{SIGNED}")))
 }
 
 /// A carrier calls `it` with the level B. Returns the user in the P-Asserted-Identity that `it` gets.
@@ -87,11 +88,28 @@ fn verified(text: &str) -> String {
 
 const CARRIER: &str = "[[gateway]]\nname = 'carrier'\ntargets = ['sip:192.0.2.1']\n";
 
-fn verstat() -> Table {
-    let cases = [("false", "+31202222222"), ("true", "+31202222222;verstat=TN-Validation-Passed")];
-    Table::new("[trunk.identity]").key("trust_verstat", cases, |it| {
-        verified(&format!("{CALLED}{CARRIER}{}", it.replace("[trunk", "[gateway")))
-    })
+fn gateway_identity() -> Table {
+    const DELIVERED: &str = "INVITE to 198.51.100.1";
+    let calls_nationally = |it: &str| {
+        let text = format!("{CALLED}{CARRIER}{it}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
+        let invite = call("").replacen("+31301111111", "0301111111", 1);
+        last(&mut World::by(gateway("carrier"), CALLER, &invite, resources(&text)))
+    };
+    let verstats = [("false", "+31202222222"), ("true", "+31202222222;verstat=TN-Validation-Passed")];
+    Table::new("[gateway.identity]")
+        .key("send", [("['from', 'pai']", "<sip:+31201234567@sbc.example>"), ("['from']", "")], |it| {
+            asked(&mut from_it(&format!("{IT}{CARRIER}{it}"), "")).get("P-Asserted-Identity")
+        })
+        .key(
+            "number_format",
+            [("'any'", "404 to 192.0.2.1"), ("'+e164'", "484 to 192.0.2.1")],
+            calls_nationally,
+        )
+        .key("dial_prefixes", [("{}", "404 to 192.0.2.1"), ("{ '0' = '+31' }", DELIVERED)], calls_nationally)
+        .key("stir", SIGNATURES, |it| {
+            at_node::signature_to_it(&format!("[[gateway]]\n{PREFERRED}{it}{SIGNED}"))
+        })
+        .key("trust_verstat", verstats, |it| verified(&format!("{CALLED}{CARRIER}{it}")))
 }
 
 fn attestation() -> Table {
@@ -107,15 +125,20 @@ fn attestation() -> Table {
 fn headers() -> Table {
     const LINES: &str = "X-One: 1\r\nX-Two: 2\r\n";
     Table::new("[trunk.headers]")
-        .key("drop", [("['X-One']", "-2"), ("['X-Two']", "1-")], |it| {
-            let invite = asked(&mut from_it(&format!("{IT}{it}{CARRIERS}"), LINES));
+        .shared("drop", [("['X-One']", "-2"), ("['X-Two']", "1-")], |it| {
+            let invite = asked(&mut it.calls(LINES));
             format!("{}-{}", invite.get("X-One"), invite.get("X-Two"))
         })
-        .key("add", [("{ X-Of = '{trunk.name}' }", "it"), ("{ X-Of = '{call.to}' }", "+31301111111")], |it| {
+        .shared(
+            "add",
+            [("{ X-Of = '{call.from}' }", "+31201234567"), ("{ X-Of = '{call.to}' }", "+31301111111")],
+            |it| asked(&mut it.is_called("")).get("X-Of"),
+        )
+        .key("add", [("{ X-Of = '{trunk.name}' }", "it"), ("{}", "")], |it| {
             asked(&mut to_it(&format!("{CALLED}{it}"), "")).get("X-Of")
         })
-        .key("tag", [("'X-One'", "1"), ("'X-Two'", "2")], |it| {
-            let record = record(from_it(&format!("{IT}{it}{CARRIERS}"), LINES), 1);
+        .shared("tag", [("'X-One'", "1"), ("'X-Two'", "2")], |it| {
+            let record = record(it.calls(LINES), 1);
             record.facts.tag.as_deref().expect("a tag").to_owned()
         })
 }

@@ -2,15 +2,16 @@
 
 use super::super::bench::{SDP, header, request};
 use super::super::digest::{User, field, with};
-use super::Table;
 use super::at_node::play;
 use super::ladder::{
     ANSWER, CALLEE, CALLER, CONTACT, Sent, World, from_callee, from_caller, response, with_lines,
 };
 use super::pure::{CALLED, IT, asked, call, from_it, gateway, resources, to_it, trunk};
+use super::subject::Subject;
+use super::{Case, Table};
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![caller(), forms(), parameters()]
+    vec![caller(), forms(), parameters(), gateway_parameters()]
 }
 
 /// A carrier, whose tables may follow.
@@ -24,8 +25,8 @@ pub(super) fn all(message: &Sent, name: &str) -> Vec<String> {
 }
 
 /// A field of the INVITE to `it`, without its tag.
-fn sent(it: &str, lines: &str, name: &str) -> String {
-    let value = asked(&mut to_it(&format!("{CALLED}{it}"), lines)).get(name);
+fn sent(it: &Subject, lines: &str, name: &str) -> String {
+    let value = asked(&mut it.is_called(lines)).get(name);
     value.split(";tag=").next().unwrap_or_default().trim_start_matches("\"Al\" ").to_owned()
 }
 
@@ -33,12 +34,12 @@ fn caller() -> Table {
     const PAI: &str = "P-Asserted-Identity";
     const OWN: &str = "<sip:+31201234567@sbc.example>";
     Table::new("[trunk.outbound]")
-        .key(
+        .shared(
             "proxy",
             [("'sip:198.51.100.8'", "198.51.100.8:5060"), ("'sip:198.51.100.9:5080'", "198.51.100.9:5080")],
-            |it| asked(&mut to_it(&format!("{CALLED}{it}"), "")).to.to_string(),
+            |it| asked(&mut it.is_called("")).to.to_string(),
         )
-        .key(
+        .shared(
             "from_domain",
             [
                 ("'a.example'", "<sip:+31201234567@a.example>"),
@@ -46,28 +47,28 @@ fn caller() -> Table {
             ],
             |it| sent(it, "", "From"),
         )
-        .key("from_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |it| {
+        .shared("from_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |it| {
             sent(it, "", "From")
         })
-        .key("pai_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |it| {
+        .shared("pai_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |it| {
             sent(it, "", PAI)
         })
-        .key("ppi_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |it| {
+        .shared("ppi_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |it| {
             sent(it, "", "P-Preferred-Identity")
         })
-        .key("user_phone", [("false", OWN), ("true", "<sip:+31201234567@sbc.example;user=phone>")], |it| {
+        .shared("user_phone", [("false", OWN), ("true", "<sip:+31201234567@sbc.example;user=phone>")], |it| {
             sent(it, "", "From")
         })
         .key("request_user", [("'contact'", "s"), ("'number'", "+31207000001")], called_at_its_contact)
-        .key("connected_identity", [("true", "<sip:+31301111111@sbc.example>"), ("false", "")], |it| {
-            let mut w = from_it(&format!("{IT}{it}{CARRIER}"), "");
+        .shared("connected_identity", [("true", "<sip:+31301111111@sbc.example>"), ("false", "")], |it| {
+            let mut w = it.calls("");
             answer(&mut w, "P-Asserted-Identity: <tel:+31301111111>\r\n").1.get(PAI)
         })
 }
 
 fn forms() -> Table {
     Table::new("[trunk.outbound]")
-        .key(
+        .shared(
             "caller_prefixes",
             [
                 ("{ '+' = '' }", "<sip:31201234567@sbc.example>"),
@@ -75,12 +76,12 @@ fn forms() -> Table {
             ],
             |it| sent(it, "", "From"),
         )
-        .key(
+        .shared(
             "asserted_prefixes",
             [("{}", "<sip:0201234567@sbc.example>"), ("{ '+' = '+' }", "<sip:+31201234567@sbc.example>")],
-            |it| sent(&format!("{it}caller_prefixes = {{ '+31' = '0' }}\n"), "", "P-Asserted-Identity"),
+            |it| sent(&it.with("outbound.caller_prefixes = { '+31' = '0' }\n"), "", "P-Asserted-Identity"),
         )
-        .key(
+        .shared(
             "forwarder_prefixes",
             [
                 ("{}", "<sip:+31205550000@192.0.2.1>;reason=no-answer"),
@@ -88,47 +89,49 @@ fn forms() -> Table {
             ],
             |it| sent(it, DIVERTED, "Diversion"),
         )
-        .key(
+        .shared(
             "forwarding",
             [("'auto'", ""), ("'history-info'", "<sip:+31205550000@sbc.example>;index=1")],
             |it| sent(it, DIVERTED, "History-Info"),
         )
 }
 
+/// The values of `number_parameters`, and the request line for a [`ported`] number.
+const PORTED: [Case; 2] = [
+    ("[]", "INVITE sip:+31301111111@198.51.100.1:5060 SIP/2.0"),
+    ("['npdi']", "INVITE sip:+31301111111;npdi@198.51.100.1:5060;user=phone SIP/2.0"),
+];
+
+fn gateway_parameters() -> Table {
+    Table::new("[gateway.outbound]").key("number_parameters", PORTED, |it| {
+        let text = format!("{IT}outbound.number_parameters = ['npdi']\n{CARRIER}{it}");
+        asked(&mut World::by(trunk("it"), CALLER, &ported(), resources(&text))).start().to_owned()
+    })
+}
+
 fn parameters() -> Table {
-    const PLAIN: &str = "INVITE sip:+31301111111@198.51.100.1:5060 SIP/2.0";
     const GROUP: &str = "INVITE sip:+31301111111;tgrp=a;trunk-context=b@198.51.100.1:5060;user=phone SIP/2.0";
     const OTHER: &str = "INVITE sip:+31301111111;tgrp=b;trunk-context=b@198.51.100.1:5060;user=phone SIP/2.0";
     const CONTEXT: &str =
         "INVITE sip:+31301111111;tgrp=a;trunk-context=+31@198.51.100.1:5060;user=phone SIP/2.0";
-    let start = |more: &'static str| {
-        move |it: &str| asked(&mut to_it(&format!("{CALLED}{it}{more}"), "")).start().to_owned()
-    };
+    let start =
+        |more: &'static str| move |it: &Subject| asked(&mut it.with(more).is_called("")).start().to_owned();
     Table::new("[trunk.outbound]")
-        .key(
-            "number_parameters",
-            [
-                ("[]", PLAIN),
-                ("['npdi']", "INVITE sip:+31301111111;npdi@198.51.100.1:5060;user=phone SIP/2.0"),
-            ],
-            |it| {
-                let text = format!("{CALLED}{it}{CARRIER}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
-                asked(&mut World::by(gateway("carrier"), CALLER, &ported(), resources(&text)))
-                    .start()
-                    .to_owned()
-            },
-        )
-        .key("tgrp", [("'a'", GROUP), ("'b'", OTHER)], start("trunk_context = 'b'\n"))
-        .key("trunk_context", [("'b'", GROUP), ("'+31'", CONTEXT)], start("tgrp = 'a'\n"))
-        .key(
+        .key("number_parameters", PORTED, |it| {
+            let text = format!("{CALLED}{it}{CARRIER}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
+            asked(&mut World::by(gateway("carrier"), CALLER, &ported(), resources(&text))).start().to_owned()
+        })
+        .shared("tgrp", [("'a'", GROUP), ("'b'", OTHER)], start("outbound.trunk_context = 'b'\n"))
+        .shared("trunk_context", [("'b'", GROUP), ("'+31'", CONTEXT)], start("outbound.tgrp = 'a'\n"))
+        .shared(
             "tgrp_in",
             [
                 ("'request-uri'", "<sip:203.0.113.1:5060>"),
                 ("'contact'", "<sip:+31201234567;tgrp=a;trunk-context=b@203.0.113.1:5060>"),
             ],
-            |it| sent(&format!("{it}tgrp = 'a'\ntrunk_context = 'b'\n"), "", "Contact"),
+            |it| sent(&it.with("outbound.tgrp = 'a'\noutbound.trunk_context = 'b'\n"), "", "Contact"),
         )
-        .key(
+        .shared(
             "cpc",
             [
                 ("'ordinary'", "<sip:+31201234567;cpc=ordinary@sbc.example;user=phone>"),

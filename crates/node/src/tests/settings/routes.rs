@@ -3,7 +3,7 @@
 use trunk::Kind;
 
 use super::Table;
-use super::pure::{CALLED, CARRIERS, IT, asked, from_it, last, resources, to_it, trunk};
+use super::pure::{CARRIERS, IT, asked, from_it, last, resources, trunk};
 
 pub(super) fn tables() -> Vec<Table> {
     vec![route(), gateway(), identity(), trunk_country(), tenant_country()]
@@ -72,11 +72,11 @@ fn helpline(text: &str) -> String {
 }
 
 fn identity() -> Table {
-    Table::new("[trunk.identity]").key(
+    Table::new("[trunk.identity]").shared(
         "sent_prefixes",
         [("{}", "sip:+31301111111"), ("{ '+31' = '0' }", "sip:0301111111")],
         |it| {
-            let invite = asked(&mut to_it(&format!("{CALLED}{it}"), ""));
+            let invite = asked(&mut it.is_called(""));
             invite.start().split([' ', '@']).nth(1).unwrap_or_default().to_owned()
         },
     )

@@ -5,43 +5,35 @@ use sip::{Framing, OwnedMessage};
 use trunk::Transport;
 
 use super::Table;
-use super::ladder::{CALLEE, CALLER, OFFER, Sent, World, connected, flow, from_callee, from_caller, invite};
-use super::pure::{ASKED, CALLED, IT, PBX, asked, call, formats, resources, to_it, trunk, who};
+use super::ladder::{CALLEE, CALLER, OFFER, World, connected, flow, from_callee, from_caller, invite};
+use super::pure::{ASKED, asked, call, formats, trunk};
+use super::subject::Subject;
 use crate::sip::client_certificate;
 
 pub(super) fn tables() -> Vec<Table> {
     vec![tls(), media()]
 }
 
-const KNOWN: &str = "access.networks = ['192.0.2.0/24']\naccess.auth = ['address']\n";
-
-/// Another trunk calls `it`, all over TLS.
-fn over_tls(it: &str) -> World {
-    let called = "[[trunk]]\nname = 'it'\ndelivery.targets = ['sip:198.51.100.1:5060;transport=tls']\nmedia.srtp = 'off'\n";
-    World::begun(
-        trunk("pbx"),
-        CALLER,
-        &call(""),
-        resources(&format!("{called}{it}{PBX}")),
-        None,
-        &[Transport::Tls],
-    )
+/// A trunk calls `it`, all over TLS.
+pub(super) fn over_tls(it: &Subject) -> World {
+    let resources = it.as_callee_at("sip:198.51.100.1:5060;transport=tls");
+    World::begun(trunk("pbx"), CALLER, &call(""), resources, None, &[Transport::Tls])
 }
 
 fn tls() -> Table {
-    let identified = |it: &str| who(&format!("{IT}{KNOWN}{it}"), &ASKED);
+    let identified = |it: &Subject| it.with("access.networks = ['192.0.2.0/24']\n").identifies(&ASKED);
     Table::new("[trunk.tls]")
-        .key(
+        .shared(
             "peer_names",
-            [("['pbx.example.com']", "trunk it"), ("['x.example']", "refused by tls.peer_names")],
+            [("['pbx.example.com']", "it"), ("['x.example']", "refused by tls.peer_names")],
             identified,
         )
-        .key(
+        .shared(
             "requires_contact_name",
-            [("false", "trunk it"), ("true", "refused by tls.requires_contact_name")],
-            move |it| identified(&format!("{it}contact_name = 'x.example'\n")),
+            [("false", "it"), ("true", "refused by tls.requires_contact_name")],
+            move |it| identified(&it.with("tls.contact_name = 'x.example'\n")),
         )
-        .key(
+        .shared(
             "contact_name",
             [
                 ("'a.example'", "<sip:a.example:5060;transport=tls>"),
@@ -49,13 +41,13 @@ fn tls() -> Table {
             ],
             |it| asked(&mut over_tls(it)).get("Contact"),
         )
-        .key("client_certificate", [("'auto'", "Auto"), ("'own'", "Named(\"own\")")], |it| {
+        .shared("client_certificate", [("'auto'", "Auto"), ("'own'", "Named(\"own\")")], |it| {
             let mut w = over_tls(it);
             let invite = asked(&mut w);
             format!("{:?}", client_certificate::of(&w.context.resources, invite.text.as_bytes()))
         })
-        .key("reuse_inbound", [("true", "7"), ("false", "0")], |it| {
-            let mut w = over_tls(it);
+        .shared("reuse_inbound", [("true", "7"), ("false", "0")], |it| {
+            let mut w = over_tls(&it.with("media.srtp = 'off'\n"));
             let (invite, ok) = connected(&mut w);
             let request = from_callee(&invite, "b1", "OPTIONS", 1, "");
             let message = OwnedMessage::parse(request.into(), Framing::Stream).expect("a request");
@@ -70,20 +62,12 @@ fn tls() -> Table {
 }
 
 fn media() -> Table {
-    let offered = |it: &str, offer: &str| -> Sent {
-        asked(&mut World::by(
-            trunk("pbx"),
-            CALLER,
-            &invite(offer, ""),
-            resources(&format!("{CALLED}{it}{PBX}")),
-        ))
-    };
     Table::new("[trunk.media]")
-        .key("late_offer", [("true", ""), ("false", "8 0 9 18 101")], move |it| {
-            formats(&offered(it, "").body())
+        .shared("late_offer", [("true", ""), ("false", "8 0 9 18 101")], |it| {
+            formats(&asked(&mut World::by(trunk("pbx"), CALLER, &invite("", ""), it.as_callee())).body())
         })
-        .key("hold_inactive", [("false", "a=sendonly"), ("true", "a=inactive")], |it| {
-            let mut w = to_it(&format!("{CALLED}{it}"), "");
+        .shared("hold_inactive", [("false", "a=sendonly"), ("true", "a=inactive")], |it| {
+            let mut w = it.is_called("");
             let (_, ok) = connected(&mut w);
             w.receive(
                 CALLER,
