@@ -6,7 +6,6 @@
 pub mod accounts;
 pub mod agent;
 pub mod api;
-pub mod limits;
 mod backup;
 mod branches;
 pub mod conversations;
@@ -23,6 +22,7 @@ mod healing;
 pub mod invariants;
 pub mod known_failures;
 mod life;
+pub mod limits;
 pub mod manners;
 mod members;
 mod names;

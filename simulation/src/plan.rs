@@ -418,8 +418,8 @@ impl Plan {
         pbx.settings.access.networks = vec!["10.0.1.0/24".parse().expect("a network")];
         pbx.settings.limits.concurrent = Some(limit.unwrap_or(self.limit));
         pbx.settings.limits.paid_legs = self.limits.paid_legs;
-pbx.settings.limits.per_second = self.limits.per_second;
-pbx.settings.media = self.variety.trunk_media();
+        pbx.settings.limits.per_second = self.limits.per_second;
+        pbx.settings.media = self.variety.trunk_media();
         if self.faults.iter().any(|fault| fault.kind == Kind::NatRebinding) {
             pbx.settings.media.nat = trunk::settings::Nat::Always;
         }
@@ -525,7 +525,7 @@ impl Default for Plan {
             callers: Vec::new(),
             callees: Vec::new(),
             limit: 10_000,
-limits: Limits::default(),
+            limits: Limits::default(),
             calls: Vec::new(),
             calm: CALM,
             faults: Vec::new(),

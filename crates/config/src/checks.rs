@@ -129,6 +129,7 @@ pub(crate) fn resources(loaded: &Loaded, problems: &mut Problems<'_>) {
         match &item.resource {
             Resource::Trunk(trunk) => {
                 peak(item, problems);
+                crate::paid_legs::advise(item, trunk, problems);
                 proofs(item, &trunk.settings.access, !trunk.accounts.is_empty(), problems);
                 if undelivered
                     .range((trunk.name.as_str(), "")..)

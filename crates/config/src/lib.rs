@@ -33,6 +33,7 @@ mod omitted;
 mod out;
 mod outbound;
 pub mod overload;
+mod paid_legs;
 mod portability;
 pub mod postgres;
 mod prefixes;

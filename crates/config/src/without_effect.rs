@@ -69,6 +69,7 @@ const TRUNKS_ONLY: &[(&str, &str)] = &[
     ("identity.on_foreign", "a gateway's caller ID is always passed on; set it under the calling trunk"),
     ("identity.cnam_lookup", "set it under the trunk or the number that is called"),
     ("identity.show_attestation", CALLED_TRUNK),
+    ("limits.paid_legs", "to limit the calls to this gateway, set `concurrent`"),
     ("limits.hairpin", "it counts calls between two numbers of a trunk; set it under that trunk"),
     ("limits.count_incoming", "a gateway's limits always count the calls to it, and never those from it"),
     ("destinations.allow_countries", DESTINATIONS),

@@ -16,8 +16,8 @@ use super::oracle::{BALANCE, CHANNELS, Deadlines, Expectation, REQUESTS, Rate, m
 use super::parties::{Device, Devices, Hosts, Recorder, Registration};
 use super::resources::{CAP, PAYMENT};
 use super::script::Feature;
-use crate::invariants::paid_legs;
 use crate::agent::Message;
+use crate::invariants::paid_legs;
 use crate::plan;
 use crate::services::Health;
 
@@ -55,7 +55,7 @@ impl Tenant {
                 operator: Operator::new(&hosts, has_stir),
                 hosts,
                 channel_used: BTreeMap::new(),
-paid_legs_full: None,
+                paid_legs_full: None,
                 is_near_cap: false,
             },
             registrations: Default::default(),
@@ -329,7 +329,7 @@ impl Shared {
                 .map(|(_, at)| *at)
                 .max(),
             paid_legs_full: self.paid_legs_full,
-is_near_cap: self.is_near_cap,
+            is_near_cap: self.is_near_cap,
         }
     }
 }

@@ -65,7 +65,8 @@ impl Invariant for Rates {
                 let at = node.cluster().read(|state| state.calendar().with_outages(record.moments.attempt)).0;
                 let Some((current, earlier)) = record.attempts.split_last() else { continue };
                 let caller = earlier.is_empty().then_some(&record.admit.party);
-                let callee = earlier.iter().all(|tried| tried.party != current.party).then_some(&current.party);
+                let callee =
+                    earlier.iter().all(|tried| tried.party != current.party).then_some(&current.party);
                 for party in caller.into_iter().chain(callee) {
                     self.admitted.entry(party.name().clone()).or_default().entry(record.id).or_insert(at);
                 }

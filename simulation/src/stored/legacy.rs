@@ -83,7 +83,7 @@ pub(super) fn read(text: &str) -> Result<Stored, toml::de::Error> {
     let transfers: Vec<Transfer> = transfers.map(Value::try_into).transpose()?.unwrap_or_default();
     let mut stored: Stored = file.try_into()?;
     let mut tenants = [false, true].map(|passes_refer| TenantScript {
-paid_legs: None,
+        paid_legs: None,
         trunk: feature_if(passes_refer, Feature::PassRefer),
         carrier: Features::default(),
         second_carrier: Features::default(),

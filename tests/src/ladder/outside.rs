@@ -21,6 +21,8 @@ pub struct Outside {
 struct State {
     names: BTreeMap<String, Records>,
     is_dns_down: bool,
+    /// How long a query takes.
+    dns_delay: Duration,
 }
 
 impl Outside {
@@ -52,6 +54,12 @@ impl Outside {
         let (flags, service, regexp) = ("u".to_owned(), "E2U+pstn:tel".to_owned(), regexp.to_owned());
         let record = Naptr { order: 10, preference: 100, flags, service, regexp, replacement: String::new() };
         self.lock().names.entry(name.to_owned()).or_default().naptr = vec![record];
+    }
+
+    /// From now on each query times out, as the system's does when its servers are silent.
+    pub fn silence_dns(&self) {
+        self.stop_dns();
+        self.lock().dns_delay = Duration::from_secs(2);
     }
 
     /// No name server answers from now on.
@@ -93,6 +101,12 @@ impl Resolve for Outside {
         }
         let answer =
             if state.is_dns_down { Answer::Failed } else { Answer::Said(found, Duration::from_secs(2)) };
-        Box::pin(async move { answer })
+        let delay = state.dns_delay;
+        Box::pin(async move {
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await;
+            }
+            answer
+        })
     }
 }

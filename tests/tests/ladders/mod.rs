@@ -1,6 +1,7 @@
 //! Calls message by message, as in RFC 3665, through production nodes in virtual time. [`tests::ladder`] has the verbs.
 
 mod assertions;
+mod before_answer;
 mod bindings;
 mod caller_name;
 mod carrier_registration;
@@ -16,6 +17,7 @@ mod hunting;
 mod instructions;
 mod kernel_relay;
 mod late_messages;
+mod leg_limits;
 mod media;
 mod menu;
 mod minute_limit;
@@ -26,6 +28,7 @@ mod prepaid;
 mod providers;
 mod quality;
 mod recorded_codecs;
+mod redirects;
 mod reinvites;
 mod reserves;
 mod slow_hook;

@@ -44,6 +44,7 @@ mod t30_libsrtp;
 mod t30_otlp;
 mod t30_prompts;
 mod t30_redirect;
+mod t30_redirect_guide;
 mod t30_services;
 mod t30_srtp;
 mod t30_stacks;

@@ -4,6 +4,7 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use tests::bot::EchoBot;
 use tests::dns::NameServer;
 use tests::node::Node;
 use tests::sipp::{Running, Sipp, Transport};
@@ -163,3 +164,32 @@ fn ex15_a_trunk_that_is_known_by_name_moves_with_it() {
 }
 
 const NEXT: u8 = 22;
+
+/// RFC 1034 §5.3.3, RFC 8767. Knot refuses the names of a zone that it does not serve.
+#[test]
+fn a_carrier_and_a_bot_are_reached_while_one_name_server_refuses_and_after_both_have_failed() {
+    let mut node = Node::new();
+    let [refusing, working] = [DNS + 1, DNS].map(|host| SocketAddr::from((node.place().address(host), 5353)));
+    let servers = format!("domain = \"banyan.test\"\ndns = [\"{refusing}\", \"{working}\"]");
+    node.write_node_file(&node.default_node_file().replace("domain = \"banyan.test\"", &servers));
+    let _refusing = NameServer::start(refusing, "other.test", "");
+    let mut working = NameServer::start(working, "carrier.test", &zone(&node, HOSTS[0]));
+    node.start();
+    let bot = EchoBot::start((peer(&node, HOSTS[0]).ip(), 8765).into());
+    let _carrier = Sipp::callee(node.dir(), "uas", peer(&node, HOSTS[0]), Transport::Udp).start();
+    node.apply(&format!(
+        "{}[[trunk]]\nname = 'centre'\ndelivery.targets = ['stream:ws://move.carrier.test:8765/bot']\n\
+         [[number]]\ne164 = '+31201110000'\ntrunk = 'centre'\n",
+        resources(&node)
+    ));
+    for round in 1..=2 {
+        call(&node, 1, "+4931234567");
+        let mut caller = Sipp::caller(node.dir(), "uac", peer(&node, CALLER), node.sip(), Transport::Udp)
+            .load(1, 1, Duration::from_secs(60), "+31201110000")
+            .start();
+        wait::until("the bot has the call", || bot.starts().len() == round);
+        caller.stop();
+        working.stop();
+        std::thread::sleep(TTL);
+    }
+}

@@ -528,7 +528,9 @@ impl Dialogs {
             }
             self.answer(cx, index, 408);
             // Queued digits are half a minute old by now.
-            self.queued.retain(|(at, queued)| *at != side || !matches!(queued, Queued::Digit(..) | Queued::EarlyDigit(..)));
+            self.queued.retain(|(at, queued)| {
+                *at != side || !matches!(queued, Queued::Digit(..) | Queued::EarlyDigit(..))
+            });
             if is_session {
                 hangup.get_or_insert(self.backdated(Hangup::silent(side, "no answer to a request"), side));
             }

@@ -57,7 +57,7 @@ settings! {
         /// Whether the address in its SDP is trusted: `auto` not if it differs from the source address of its SIP,
         /// `always` never, `never` always.
         8 nat: Nat = Nat::Auto, OneOf;
-        /// One-way audio that lasts this long is reported.
+        /// One-way audio that lasts this long is reported. A gateway's applies only to calls without a trunk.
         9 silence: Duration = Duration::from_secs(10), Any;
         /// Whether it may be sent re-INVITEs that move media: `failover` only to move a call to another node, and a trunk's
         /// media is then anchored.

@@ -83,7 +83,7 @@ impl Restriction {
             Restriction::Cap => &[(&[402], "tenant.cap_per_day:"), (&[480], "can't be forwarded")],
             Restriction::Channel => &[(&[486, 503], "limits.concurrent:")],
             Restriction::PaidLegs => &[(&[503], "limits.paid_legs:")],
-Restriction::Pause => &[(&[403, 409], "pause or resume")],
+            Restriction::Pause => &[(&[403, 409], "pause or resume")],
             Restriction::HangUp => &[(&[404, 409, 481, 487], "")],
             Restriction::UnknownSource | Restriction::OwnChannel => &[],
         };
@@ -134,7 +134,7 @@ impl Context<'_> {
             (Restriction::Deletion, has_applied(&[Feature::Delete])),
             (Restriction::Unregistered, self.hosts.is_registered() && has_applied(&[Feature::Delete])),
             (Restriction::Cap, self.is_near_cap),
-(Restriction::PaidLegs, self.paid_legs_full >= Some(since)),
+            (Restriction::PaidLegs, self.paid_legs_full >= Some(since)),
             (Restriction::Channel, self.channel_taken >= Some(since)),
         ];
         all.into_iter().filter(|(_, applies)| *applies).map(|(restriction, _)| restriction).collect()

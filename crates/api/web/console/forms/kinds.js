@@ -13,7 +13,7 @@ export const KINDS = {
     common: {
       name: "Name", tenant: "Customer", tariff: "Tariff", account: "Accounts", "access.networks": "Source addresses",
       "delivery.targets": "Deliver calls to", "delivery.failover": "If that fails", "limits.concurrent": "Concurrent calls",
-      default_caller_id: "Default caller ID", country: "Country", refuse_unrated: "Refuse calls without a price",
+      "limits.paid_legs": "Legs to carriers", default_caller_id: "Default caller ID", country: "Country", refuse_unrated: "Refuse calls without a price",
     },
   },
   numbers: {

@@ -18,6 +18,7 @@ const COMMON = {
 const HELP = {
   name: "A short name without spaces. It is also the name of its trunk, and the PBX's username.",
   country: "Two capitals, such as NL. The emergency numbers and public short numbers of that country then work.",
+  "limits.concurrent": "Calls at once, in and out. With transfers, it may have twice as many legs to carriers.",
   tariff: "The prices that it pays. A call to a number without a rate is refused.",
   "access.networks": "Leave it empty for a PBX that registers with a password. Otherwise, the fixed addresses from which the PBX calls.",
   "delivery.targets": "Leave it empty for a PBX that registers. Otherwise, its address, such as `sip:192.0.2.10:5060`.",
@@ -65,5 +66,7 @@ function file(value, password) {
   const part = (/** @type {boolean} */ isOfTenant) => Object.fromEntries(Object.entries(value).filter(([key]) => OF_TENANT.includes(key) === isOfTenant));
   const { name } = value;
   const account = value.access?.networks ? undefined : [{ username: name, password }];
-  return { tenant: [part(true)], trunk: [{ name, tenant: name, ...part(false), refuse_unrated: !!value.tariff, account }] };
+  const concurrent = value.limits?.concurrent;
+  const limits = typeof concurrent === "number" ? { concurrent, paid_legs: 2 * concurrent } : value.limits;
+  return { tenant: [part(true)], trunk: [{ name, tenant: name, ...part(false), limits, refuse_unrated: !!value.tariff, account }] };
 }

@@ -150,6 +150,25 @@ pub(super) fn answer(text: &str, change: impl Fn(&str) -> String) -> String {
     })
 }
 
+/// `it` makes one call. Returns the same as [`second_call`].
+pub(super) fn first_call(text: &str) -> String {
+    play(text, async |bench, it| {
+        it.send(bench.sip, &invite("two", 1, it.at)).await;
+        response_to_second(it).await
+    })
+}
+
+/// An outbound call prefers the gateway `it`. Returns its destination.
+pub(super) fn first_callee(text: &str) -> String {
+    play(text, async |bench, it| {
+        bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
+        tokio::select! {
+            _ = it.expect("INVITE ") => "it".to_owned(),
+            _ = bench.callee.expect("INVITE ") => "the carrier".to_owned(),
+        }
+    })
+}
+
 /// `it` makes two calls. Returns the response to the second, and whether it has Retry-After.
 pub(super) fn second_call(text: &str) -> String {
     play(text, async |bench, it| {

@@ -2,7 +2,7 @@
 
 use config::Source;
 
-use super::at_node::{overflow, second_call, second_call_to_it};
+use super::at_node::{first_call, first_callee, overflow, second_call, second_call_to_it};
 use super::pure::{CALLED, CARRIERS, IT, resources, trunk};
 use super::{Case, Table};
 
@@ -22,6 +22,8 @@ fn limits() -> Table {
     let second = |it: &str| second_call(&format!("{AT}{it}"));
     Table::new("[trunk.limits]")
         .key("concurrent", [("1", "503"), ("2", "100")], second)
+        .key("paid_legs", [("1", "503"), ("2", "100")], second)
+        .key("per_second", [("0", "503, later"), ("1", "100")], |it| first_call(&format!("{AT}{it}")))
         .key("per_minute", [("1", "503, later"), ("2", "100")], second)
         .key("per_hour", [("1", "403"), ("2", "100")], second)
         .key("per_day", [("1", "403"), ("2", "100")], second)
@@ -64,6 +66,9 @@ fn gateway_limits() -> Table {
     let second = |it: &str| overflow(&format!("[[gateway]]\n{PREFERRED}{it}"));
     Table::new("[gateway.limits]")
         .key("concurrent", CASES, second)
+        .key("per_second", [("0", "the carrier"), ("1", "it")], |it| {
+            first_callee(&format!("[[gateway]]\n{PREFERRED}{it}"))
+        })
         .key("per_minute", CASES, second)
         .key("per_hour", CASES, second)
         .key("per_day", CASES, second)

@@ -1,0 +1,111 @@
+//! The rate limits of gateways, calls a second, paid legs, and the channel of a placed call.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tests::ladder::{Ladder, Peer};
+
+use super::{NUMBER, cluster};
+
+const OTHER: &str = "+31307654321";
+
+fn parties(ladder: &Ladder) -> [Peer<'_>; 3] {
+    ["192.0.2.1", "198.51.100.1", "198.51.100.2"].map(|at| ladder.udp(at).answers_by_itself(&["OPTIONS"]))
+}
+
+#[test]
+fn a_gateways_excess_goes_to_the_next_carrier_also_after_a_takeover() {
+    let ladder = cluster(1);
+    ladder.set(
+        "gateway first",
+        "limits.per_minute = 2\naccount = [{ username = 'us', password = 'a-long-secret-4711' }]",
+    );
+    ladder.set("gateway second", "limits.per_hour = 1");
+    let [pbx, first, second] = parties(&ladder);
+    // Credentials are no further call.
+    let caller = pbx.calls(NUMBER);
+    first.is_called().response(401).with("WWW-Authenticate: Digest realm=\"c\", nonce=\"n\"").send();
+    caller.hangs_up_on(first.answers(caller));
+    let caller = pbx.calls(NUMBER);
+    caller.hangs_up_on(first.answers(caller));
+    ladder.take_over();
+    let caller = pbx.calls(NUMBER);
+    caller.hangs_up_on(second.answers(caller));
+    pbx.calls(NUMBER).receives(503).last().has("limits.per_minute: first").lacks("Retry-After");
+    ladder.wait(Duration::from_secs(60));
+    first.answers(pbx.calls(NUMBER));
+}
+
+#[test]
+fn a_failover_counts_at_the_gateway_that_it_reaches() {
+    let ladder = cluster(1);
+    ladder.set("gateway second", "limits.per_day = 1");
+    let [pbx, first, second] = parties(&ladder);
+    let caller = pbx.calls(NUMBER);
+    first.is_called().responds(500);
+    second.answers(caller);
+    let caller = pbx.calls(NUMBER);
+    first.is_called().responds(500);
+    caller.receives(503).with("limits.per_day: second");
+}
+
+#[test]
+fn a_trunk_has_its_calls_in_each_second() {
+    let ladder = cluster(1);
+    ladder.set("trunk pbx", "limits.per_second = 1");
+    let [pbx, first, _] = parties(&ladder);
+    pbx.calls(NUMBER);
+    first.is_called().responds(180);
+    pbx.calls(NUMBER).receives(503).with("limits.per_second").with("Retry-After: 1");
+    ladder.wait(Duration::from_secs(1));
+    first.answers(pbx.calls(NUMBER));
+}
+
+#[test]
+fn transfers_stay_within_the_paid_legs_and_an_emergency_call_passes() {
+    let ladder = cluster(1);
+    ladder.set("trunk pbx", "limits = { concurrent = 1, paid_legs = 2 }");
+    ladder.add("[emergency]\nnumbers = ['112']\ngateways = ['second']");
+    let [pbx, first, second] = parties(&ladder);
+    let caller = pbx.calls(NUMBER);
+    let callee = first.answers(caller);
+    let api = ladder.api();
+    api.order(&api.only_call(), "transfer", &json!({ "to": OTHER }));
+    let target = first.is_called().responds(200).receives("ACK");
+    caller.receives("BYE").responds(200);
+    ladder.take_over();
+    assert_eq!(ladder.channels("pbx"), 0);
+    pbx.calls(NUMBER).receives(503).with("limits.paid_legs: pbx has 2 legs");
+    let caller = pbx.calls("112");
+    caller.hangs_up_on(second.answers(caller));
+    callee.hangs_up_on(target);
+    ladder.wait(Duration::from_secs(1));
+    first.answers(pbx.calls(NUMBER));
+}
+
+#[test]
+fn a_placed_call_holds_one_channel_whichever_party_is_the_trunks_own() {
+    const DESK: &str = "sip:desk@192.0.2.1";
+    for (from, to) in [(NUMBER, OTHER), (NUMBER, DESK), (DESK, NUMBER)] {
+        let ladder = cluster(1);
+        ladder.set("trunk pbx", "limits.concurrent = 1\ndefault_caller_id = '+14155551234'");
+        let [pbx, carrier, _] = parties(&ladder);
+        let peer = |target| if target == DESK { pbx } else { carrier };
+        let place = |key| {
+            let wanted = json!({ "trunk": "pbx", "from": from, "to": to });
+            ladder.api().with_key(key).request("POST", "/v1/calls", &wanted.to_string());
+        };
+        place("one");
+        let one = peer(from).is_called().responds(180);
+        assert_eq!(ladder.channels("pbx"), 1, "{from} rings");
+        one.responds(200).receives("ACK");
+        let other = peer(to).is_called().responds(200).receives("ACK");
+        ladder.take_over();
+        assert_eq!(ladder.channels("pbx"), 1, "{from} talks with {to}");
+        place("two");
+        peer(from).is_not_called();
+        one.hangs_up_on(other);
+        ladder.wait(Duration::from_secs(1));
+        assert_eq!(ladder.channels("pbx"), 0);
+    }
+}
