@@ -63,6 +63,7 @@ impl NumberLookup {
                 format!("ported: rn={code} is passed on, and the number itself is rated")
             }
             Ok(Listing::NotPorted) => "not ported".to_owned(),
+            Ok(Listing::CarrierCode) => "it has a carrier code (cic), which is not passed on".to_owned(),
             Ok(Listing::Unlisted) => "the portability service does not list it".to_owned(),
             Err(why) => format!("the portability look-up failed: {why}"),
         };

@@ -127,6 +127,22 @@ fn a_result_is_cached_for_its_time_and_a_customers_rn_does_not_count() {
 }
 
 #[test]
+fn the_carrier_gets_no_npdi_after_an_answer_without_a_routing_result() {
+    for (parameters, warning) in [
+        (";npdi=no", None),
+        (";npdi;rn=0000000000", None),
+        (";cic=+1-6789", Some("portability: +12025331234: its carrier code (cic) is not passed on")),
+    ] {
+        let ladder = cluster(SERVER);
+        let [pbx, first, _, server] = peers(&ladder);
+        let caller = pbx.calls(DIALLED);
+        redirects(server, &format!("{DIALLED}{parameters}"));
+        completes(caller, first, DIALLED);
+        assert_eq!(ladder.record()["warnings"][0].as_str(), warning, "{parameters}");
+    }
+}
+
+#[test]
 fn credit_that_would_pay_for_the_dialled_number_only_is_refused() {
     let ladder = cluster(SERVER);
     ladder.set("tenant acme", "credit = '0.02'");

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use machine::WallTime;
 use record::Facts;
-use trunk::{LookedUp, Lookups, NumberQuery, Plan, Routing};
+use trunk::{Listing, LookedUp, Lookups, NumberQuery, Plan, Routing};
 
 use crate::base::io::Arrival;
 use crate::setup::admission::{called_number, priced_caller};
@@ -27,9 +27,16 @@ pub fn number_queries(context: &Context, wall: WallTime, arrival: &Arrival) -> V
     NumberQuery::of_call(resources, party, &called_number(message, party, arrival.strip, resources), routing)
 }
 
-/// A warning for each look-up that has failed.
+/// A warning for each look-up that has failed, or whose result is not used.
 pub(super) fn failures(numbers: &[LookedUp]) -> impl Iterator<Item = String> {
-    numbers.iter().filter_map(|it| Some(format!("portability: {}: {}", it.called, it.result.as_ref().err()?)))
+    numbers.iter().filter_map(|lookup| {
+        let why = match &lookup.result {
+            Err(why) => why.as_str(),
+            Ok(Listing::CarrierCode) => "its carrier code (cic) is not passed on",
+            Ok(_) => return None,
+        };
+        Some(format!("portability: {}: {why}", lookup.called))
+    })
 }
 
 /// Notes the routing number of the called number. Returns the called user, `written` by the caller, with the parameters that

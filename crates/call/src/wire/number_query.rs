@@ -66,12 +66,24 @@ impl NumberInvite<'_> {
 /// Why the response has none.
 pub fn listing(e164: &str, response: &Message<'_>) -> Result<Listing, String> {
     match response.status().unwrap_or_default() {
-        300..=302 => first_contact(response)
-            .and_then(|uri| Listing::in_uri(e164, uri))
+        300..=302 => redirect_target(response)
+            .and_then(|uri| Listing::in_uri(e164, &uri))
             .ok_or_else(|| "the redirect has no usable routing number".to_owned()),
         404 | 604 => Ok(Listing::Unlisted),
         status => Err(format!("the server answered {status}")),
     }
+}
+
+/// The URI of the first Contact, followed by the field's parameters: some servers write `rn` behind the angle brackets.
+fn redirect_target(response: &Message<'_>) -> Option<String> {
+    if let Ok(Contact::Address(address)) = response.contacts().next()?
+        && address.bracketed
+    {
+        return String::from_utf8([address.uri, b";", address.params.as_bytes()].concat()).ok();
+    }
+    // It has no brackets, or a parameter that the grammar forbids, such as an empty `rn=`.
+    let written = str::from_utf8(response.values(Name::Contact).next()?).ok()?;
+    Some(written.split_once('<').map_or(written, |(_, rest)| rest).replacen('>', ";", 1))
 }
 
 /// The URI of the first Contact. Without angle brackets its parameters are the field's, but servers mean the URI's.
@@ -86,3 +98,47 @@ fn first_contact<'a>(response: &Message<'a>) -> Option<&'a str> {
 
 /// The user in From and Contact.
 const USER: &str = "lookup";
+
+#[cfg(test)]
+mod tests {
+    use sip::Framing;
+    use trunk::RoutingNumber;
+
+    use super::*;
+
+    fn read(contact: &str) -> Option<Listing> {
+        let response = format!(
+            "SIP/2.0 302 Moved Temporarily\r\nVia: SIP/2.0/UDP a.example;branch=z9hG4bK1\r\n\
+             From: <sip:lookup@a.example>;tag=1\r\nTo: <sip:+12025331234@h>;tag=2\r\nCall-ID: 1\r\nCSeq: 1 INVITE\r\n\
+             Contact: {contact}\r\nContent-Length: 0\r\n\r\n"
+        );
+        listing("+12025331234", &Message::parse(response.as_bytes(), Framing::Datagram).expect("a response"))
+            .ok()
+    }
+
+    #[test]
+    fn parameters_count_wherever_they_stand_in_the_contact() {
+        let ported = || Some(Listing::Ported(RoutingNumber::Full("+12025440000".to_owned())));
+        for (contact, expected) in [
+            ("<sip:12025331234;npdi;rn=2025440000@h>", ported()),
+            ("<sip:12025331234@h;npdi;rn=2025440000>;q=0.5", ported()),
+            ("<sip:12025331234@h>;npdi;rn=2025440000", ported()),
+            ("<sip:12025331234;npdi@h>;rn=+1-202-544-0000", ported()),
+            ("<tel:+12025331234>;rn=2025440000;rn-context=+1", ported()),
+            ("\"LRN <1>\" <sip:12025331234@h> ; npdi ; rn = \"2025440000\"", ported()),
+            ("Transfer <sip:12025331234@h>;npdi=;rn=2025440000", ported()),
+            ("sip:12025331234@h;npdi;rn=2025440000", ported()),
+            ("sip:12025331234@h; npdi; rn=2025440000", ported()),
+            ("<sip:12025331234@h>;rn=2025440000, <sip:12025331234@i>;rn=2025550000", ported()),
+            ("<sip:12025331234@h>;npdi", Some(Listing::NotPorted)),
+            ("<sip:12025331234@h>;npdi;rn=", Some(Listing::NotPorted)),
+            ("<sip:12025331234@h>;npdi=no", Some(Listing::Unlisted)),
+            ("<sip:12025331234@h>;cic=+1-6789", Some(Listing::CarrierCode)),
+            ("<sip:12025331234@h>;npdi;rn=unknown", None),
+            ("*", None),
+            ("<", None),
+        ] {
+            assert_eq!(read(contact), expected, "{contact}");
+        }
+    }
+}

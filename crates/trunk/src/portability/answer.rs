@@ -18,6 +18,9 @@ pub enum Listing {
     NotPorted,
     /// It has a routing number.
     Ported(RoutingNumber),
+    /// It has a carrier identification code and no routing number, as a freephone number has (RFC 4694 §5.2.2). The code
+    /// is not passed on, so the carrier must make its own look-up.
+    CarrierCode,
 }
 
 /// The value of `rn`.
@@ -40,58 +43,123 @@ impl Listing {
     /// The parameters may stand behind the user or behind the host. Without any, a user other than the number is taken as its
     /// routing number.
     pub fn in_uri(e164: &str, uri: &str) -> Option<Listing> {
-        let uri = unescape(uri.split_once(':')?.1);
-        let mut parts = uri.split([';', '@', '?']);
-        let user = parts.next()?;
-        let parameters: Vec<(&str, &str)> = parts.map(|it| it.split_once('=').unwrap_or((it, ""))).collect();
-        let value =
-            |name: &str| parameters.iter().find(|(it, _)| it.eq_ignore_ascii_case(name)).map(|it| it.1);
-        let number = match value("rn") {
-            Some(number) => RoutingNumber::read(e164, number, value("rn-context"))?,
-            None if value("npdi").is_some() => return Some(Listing::NotPorted),
-            None => {
-                RoutingNumber::read(e164, user, None).filter(|it| matches!(it, RoutingNumber::Full(_)))?
-            }
+        let uri = AnswerUri::parse(uri)?;
+        // RFC 4694 gives `npdi` no value. Its drafts had `yes` and `no`, which servers still write.
+        let is_yes = |value: &str| ["", "yes", "true", "1"].iter().any(|yes| yes.eq_ignore_ascii_case(value));
+        if uri.value("npdi").is_some_and(|value| !is_yes(value)) {
+            return Some(Listing::Unlisted);
+        }
+        let not_ported = if uri.filled("cic").is_some() { Listing::CarrierCode } else { Listing::NotPorted };
+        let number = match uri.filled("rn") {
+            Some(number) if is_placeholder(e164, number) => return Some(Listing::Unlisted),
+            Some(number) => RoutingNumber::read(e164, number, uri.filled("rn-context"))?,
+            None if uri.value("npdi").is_some() => return Some(not_ported),
+            None if is_placeholder(e164, &uri.user) => return Some(Listing::Unlisted),
+            None => RoutingNumber::read(e164, &uri.user, None)
+                .filter(|number| matches!(number, RoutingNumber::Full(_)))?,
         };
         let is_own = matches!(&number, RoutingNumber::Full(number) if number == e164);
-        Some(if is_own { Listing::NotPorted } else { Listing::Ported(number) })
+        Some(if is_own { not_ported } else { Listing::Ported(number) })
     }
 
-    /// The listing of a number in its NAPTR records: by the first terminal `pstn` record whose expression matches.
+    /// The listing of a number in its NAPTR records: by the first terminal record whose expression matches and gives a URI
+    /// with portability parameters. Records of the service `pstn` come before those of `tel` and `sip`.
     pub fn in_records(e164: &str, records: &[Naptr]) -> Option<Listing> {
-        let is_pstn = |service: &str| {
-            let service = service.to_ascii_lowercase();
-            service.starts_with("e2u+") && service.split('+').any(|it| matches!(it, "pstn:tel" | "pstn:sip"))
-        };
-        let mut usable: Vec<&Naptr> =
-            records.iter().filter(|it| it.flags.eq_ignore_ascii_case("u") && is_pstn(&it.service)).collect();
-        usable.sort_by_key(|it| (it.order, it.preference));
-        match usable.into_iter().find_map(|it| substituted(&it.regexp, e164)) {
-            // A record without parameters says nothing about portability (RFC 4694 §5.1).
-            Some(uri)
-                if !uri.to_ascii_lowercase().contains(";npdi")
-                    && !uri.to_ascii_lowercase().contains(";rn=") =>
-            {
-                Some(Listing::Unlisted)
-            }
+        let terminal = records.iter().filter(|record| record.flags.eq_ignore_ascii_case("u"));
+        let mut usable: Vec<(Service, &Naptr)> =
+            terminal.filter_map(|record| Some((Service::of(&record.service)?, record))).collect();
+        usable.sort_by_key(|(service, record)| (*service, record.order, record.preference));
+        let mut uris = usable.into_iter().filter_map(|(_, record)| substituted(&record.regexp, e164));
+        // A record without parameters says nothing about portability (RFC 4694 §5.1).
+        match uris.find(|uri| AnswerUri::parse(uri).is_some_and(|uri| uri.has_portability())) {
             Some(uri) => Listing::in_uri(e164, &uri),
             None => Some(Listing::Unlisted),
         }
     }
 }
 
+/// The user of a SIP or tel URI, and the parameters from all of its parts.
+struct AnswerUri {
+    user: String,
+    /// Names in lower case, with their values. A flag has an empty one.
+    parameters: Vec<(String, String)>,
+}
+
+impl AnswerUri {
+    fn parse(uri: &str) -> Option<AnswerUri> {
+        let uri = unescape(uri.split_once(':')?.1);
+        let mut parts = uri.split([';', '@', '?', '&']);
+        let user = parts.next()?.to_owned();
+        let parameter = |part: &str| {
+            let (name, value) = part.split_once('=').unwrap_or((part, ""));
+            (name.trim().to_ascii_lowercase(), value.trim_matches([' ', '\t', '"']).to_owned())
+        };
+        Some(AnswerUri { user, parameters: parts.map(parameter).collect() })
+    }
+
+    fn value(&self, name: &str) -> Option<&str> {
+        self.parameters.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str())
+    }
+
+    /// The first value of a parameter that is not empty.
+    fn filled(&self, name: &str) -> Option<&str> {
+        let (_, value) = self.parameters.iter().find(|(given, value)| given == name && !value.is_empty())?;
+        Some(value)
+    }
+
+    fn has_portability(&self) -> bool {
+        self.value("npdi").is_some() || self.filled("rn").is_some() || self.filled("cic").is_some()
+    }
+}
+
+/// The Enumservices whose records can have portability parameters, in the order in which they count.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Service {
+    /// RFC 4769.
+    Pstn,
+    /// Another one for calls.
+    Voice,
+}
+
+impl Service {
+    /// Reads a service field: `E2U+pstn:tel` (RFC 6116 §3.4.3), or the older `tel+E2U` (RFC 2916).
+    fn of(field: &str) -> Option<Service> {
+        let field = field.to_ascii_lowercase();
+        let services = field.strip_prefix("e2u+").or_else(|| field.strip_suffix("+e2u"))?;
+        let read = |service| match service {
+            "pstn" | "pstn:tel" | "pstn:sip" => Some(Service::Pstn),
+            "tel" | "sip" | "voice:tel" | "voice:sip" => Some(Service::Voice),
+            _ => None,
+        };
+        services.split('+').filter_map(read).min()
+    }
+}
+
+/// Whether a routing number is only zeros, with or without the country code of `e164`. That stands for "unknown".
+fn is_placeholder(e164: &str, written: &str) -> bool {
+    let digits = written.replace(SEPARATORS, "");
+    let code = country(e164).unwrap_or_default();
+    // Elsewhere a network's code may begin with the digits of the country's.
+    let without_plus = if code == "+1" && digits.len() == 11 { digits.strip_prefix('1') } else { None };
+    let national = digits.strip_prefix(code).or(without_plus).unwrap_or(digits.trim_start_matches('+'));
+    !national.is_empty() && national.bytes().all(|digit| digit == b'0')
+}
+
+/// The country code of a number, with its plus.
+fn country(e164: &str) -> Option<&str> {
+    (2..=4).filter_map(|end| e164.get(..end)).find(|prefix| prefix.get(1..).and_then(calling_code).is_some())
+}
+
 impl RoutingNumber {
     fn read(e164: &str, written: &str, context: Option<&str>) -> Option<RoutingNumber> {
-        let plain = |text: &str| text.replace(['-', '.', '(', ')'], "").to_ascii_uppercase();
+        let plain = |text: &str| text.replace(SEPARATORS, "").to_ascii_uppercase();
         let digits = plain(written);
         let bare = digits.strip_prefix('+').unwrap_or(&digits);
         let is_valid = (1..=DIGITS_MAX).contains(&bare.len()) && bare.bytes().all(|b| b.is_ascii_hexdigit());
         if !is_valid || context.is_some_and(|it| !crate::outbound::is_parameter(it)) {
             return None;
         }
-        let country = (2..=4)
-            .filter_map(|end| e164.get(..end))
-            .find(|it| it.get(1..).and_then(calling_code).is_some())?;
+        let country = country(e164)?;
         let is_global = bare.len() < digits.len();
         let global = match context.filter(|it| it.starts_with('+')) {
             _ if is_global => digits.clone(),
@@ -155,6 +223,8 @@ fn substituted(expression: &str, number: &str) -> Option<String> {
     }
 }
 
+/// The visual separators of RFC 3966 §3.
+const SEPARATORS: [char; 4] = ['-', '.', '(', ')'];
 const DIGITS_MAX: usize = 32;
 /// The limit of a compiled pattern.
 const PATTERN_BYTES_MAX: usize = 64 << 10;
@@ -188,7 +258,6 @@ mod tests {
             // Another country's number must not choose the rate.
             ("tel:+12025331234;npdi;rn=+442079460000", "code +442079460000"),
             ("tel:+12025331234;npdi;rn=+1202", "code +1202"),
-            ("tel:+12025331234;npdi;rn=", "unusable"),
             ("tel:+12025331234;npdi;rn=%0d%0aVia", "unusable"),
             ("tel:+12025331234;npdi;rn=12;rn-context=%0d%0aVia", "unusable"),
             ("sip:voicemail@h", "unusable"),
@@ -198,11 +267,46 @@ mod tests {
         }
     }
 
+    /// Only `NotPorted` and a routing number make the carrier skip its own look-up.
+    #[test]
+    fn an_answer_without_a_result_is_not_read_as_not_ported() {
+        for (parameters, expected) in [
+            (";npdi=no", "Unlisted"),
+            (";NPDI=False", "Unlisted"),
+            (";npdi=0", "Unlisted"),
+            (";npdi=no;rn=2025440000", "Unlisted"),
+            (";npdi=YES", "NotPorted"),
+            (";npdi=true;rn=2025440000", "+12025440000"),
+            (";npdi;rn=0000000000", "Unlisted"),
+            (";npdi;rn=10000000000", "Unlisted"),
+            (";npdi;rn=+1-000-000-0000", "Unlisted"),
+            (";rn=0", "Unlisted"),
+            (";npdi;rn=", "NotPorted"),
+            (";npdi;rn", "NotPorted"),
+            (";npdi;rn=;rn=2025440000", "+12025440000"),
+            (";npdi;rn=2025440000;rn-context=", "+12025440000"),
+            (";npdi;rn=+", "unusable"),
+            (";npdi;rn=+1", "code +1"),
+            // RFC 4694 §6, example A.
+            (";cic=+1-6789", "CarrierCode"),
+            (";npdi;cic=6789;cic-context=+1", "CarrierCode"),
+            (";npdi;cic=6789;rn=2025331234", "CarrierCode"),
+            (";npdi;cic=6789;rn=2025440000", "+12025440000"),
+            (";npdi;cic=", "NotPorted"),
+            ("?npdi=yes&rn=2025440000", "+12025440000"),
+        ] {
+            let uri = format!("tel:+12025331234{parameters}");
+            assert_eq!(shown(Listing::in_uri("+12025331234", &uri)), expected, "{uri}");
+        }
+        assert_eq!(shown(Listing::in_uri("+12025331234", "sip:0000000000@h")), "Unlisted");
+    }
+
     #[test]
     fn a_national_code_keeps_its_context() {
         let read = |uri| shown(Listing::in_uri("+4915112345678", uri));
         assert_eq!(read("tel:+4915112345678;npdi;rn=d123;rn-context=+49"), "code D123;rn-context=+49");
         assert_eq!(read("tel:+4915112345678;npdi;rn=3012345678"), "code 3012345678;rn-context=+49");
+        assert_eq!(read("tel:+4915112345678;npdi;rn=4900"), "code 4900;rn-context=+49");
         assert_eq!(read("sip:4915112345678@h"), "NotPorted");
     }
 
@@ -231,6 +335,19 @@ mod tests {
             "+12159990000"
         );
         assert_eq!(read(&[(1, "E2U+pstn:tel", r"!^(.*)$!tel:\1;npdi!")]), "NotPorted");
+        for service in ["E2U+tel", "E2U+sip", "E2U+pstn", "E2U+voice:tel+sms:tel", "sip+E2U"] {
+            assert_eq!(read(&[(1, service, sip)]), "+12155550188", "{service}");
+            assert_eq!(read(&[(1, service, "!^.*$!sip:+12155550188@h!")]), "Unlisted", "{service}");
+        }
+        for service in ["E2U+sms:tel", "E2U+pstndata:cnam", "SIP+D2U", "sip"] {
+            assert_eq!(read(&[(1, service, sip)]), "Unlisted", "{service}");
+        }
+        assert_eq!(read(&[(1, "E2U+pstn:tel", r"!^(.*)$!tel:\1!"), (2, "E2U+sip", sip)]), "+12155550188");
+        for (parameters, expected) in
+            [("npdi=no", "Unlisted"), ("rn=", "Unlisted"), ("cic=+1-6789", "CarrierCode")]
+        {
+            assert_eq!(read(&[(1, "E2U+pstn:tel", &format!(r"!^(.*)$!tel:\1;{parameters}!"))]), expected);
+        }
         for regexp in [r"!^(.*)$!tel:\1!", "", "!(!x!", "!.*!tel:1;npdi", r"!\"] {
             assert_eq!(read(&[(1, "E2U+pstn:tel", regexp)]), "Unlisted", "{regexp}");
         }

@@ -168,7 +168,7 @@ impl Listing {
             return;
         };
         let written = match self {
-            Listing::Unlisted => return,
+            Listing::Unlisted | Listing::CarrierCode => return,
             Listing::NotPorted => ";npdi".to_owned(),
             // `npdi` alone would tell the carrier that the number is not ported (RFC 4694 §5.1).
             Listing::Ported(_) if !outbound.number_parameters.contains(&NumberParameter::Rn) => return,
