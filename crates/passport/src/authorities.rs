@@ -1,14 +1,10 @@
-//! The trusted CAs, and the validation of a path to one of them (RFC 5280 §6.1).
-//!
-//! webpki can't do this: it rejects the critical `certificatePolicies` that approved CAs of SHAKEN write.
+//! The trusted CAs.
 
-use machine::WallTime;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use thiserror::Error;
 
-use crate::seconds;
-use crate::x509::{Usage, X509};
+use crate::x509::X509;
 
 /// An error reading a CA file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -22,9 +18,13 @@ pub enum AuthoritiesError {
     Unreadable(usize),
 }
 
-/// The CAs trusted to certify signers.
+/// The CAs trusted to certify signers, and the issuers of CRLs.
 #[derive(Clone, Debug)]
-pub struct Authorities(Vec<X509>);
+pub struct Authorities {
+    of_signers: Vec<X509>,
+    /// Those of signers, and those that are trusted for CRLs only.
+    of_lists: Vec<X509>,
+}
 
 impl Authorities {
     /// Reads the CA certificates of a PEM file. They need not be roots.
@@ -32,36 +32,34 @@ impl Authorities {
     /// # Errors
     /// The file has no certificate, or an unreadable one.
     pub fn read(pem: &[u8]) -> Result<Authorities, AuthoritiesError> {
-        let anchors = CertificateDer::pem_slice_iter(pem).enumerate().map(|(place, der)| {
-            der.ok().and_then(|der| X509::read(&der)).ok_or(AuthoritiesError::Unreadable(place + 1))
-        });
-        let anchors = anchors.collect::<Result<Vec<_>, _>>()?;
-        if anchors.is_empty() { Err(AuthoritiesError::None) } else { Ok(Authorities(anchors)) }
+        let all = certificates(pem)?;
+        Ok(Authorities { of_signers: all.clone(), of_lists: all })
     }
 
-    pub(crate) fn all(&self) -> &[X509] {
-        &self.0
+    /// Adds the certificates of a PEM file as trusted for CRLs and their issuers, but not for signers.
+    ///
+    /// # Errors
+    /// The file has no certificate, or an unreadable one.
+    pub fn with_crl_authorities(mut self, pem: &[u8]) -> Result<Authorities, AuthoritiesError> {
+        self.of_lists.extend(certificates(pem)?);
+        Ok(self)
     }
 
-    /// The path from the first of these certificates, by way of the others, to a trusted CA; and that CA.
-    pub(crate) fn path(&self, mut others: Vec<X509>, now: WallTime) -> Option<(Vec<X509>, &X509)> {
-        let is_usable = |it: &X509| !it.is_unusable && it.validity().contains(&seconds(now));
-        others.first().filter(|it| is_usable(it))?;
-        let mut path = vec![others.remove(0)];
-        loop {
-            let last = path.last()?;
-            let has_issued = |ca: &X509| ca.has_issued(&last.issuer, &last.signed);
-            if let Some(anchor) = self.0.iter().find(|ca| has_issued(ca)) {
-                return Some((path, anchor));
-            }
-            let may_issue = |ca: &X509| {
-                let has_room = ca.path_max.is_none_or(|max| path.len() - 1 <= max as usize);
-                ca.is_ca && ca.may_sign(Usage::Certificates) && has_room && is_usable(ca)
-            };
-            let next = others.iter().position(|ca| may_issue(ca) && has_issued(ca))?;
-            path.push(others.remove(next));
-        }
+    pub(crate) fn of_signers(&self) -> &[X509] {
+        &self.of_signers
     }
+
+    pub(crate) fn of_lists(&self) -> &[X509] {
+        &self.of_lists
+    }
+}
+
+fn certificates(pem: &[u8]) -> Result<Vec<X509>, AuthoritiesError> {
+    let all = CertificateDer::pem_slice_iter(pem).enumerate().map(|(place, der)| {
+        der.ok().and_then(|der| X509::read(&der)).ok_or(AuthoritiesError::Unreadable(place + 1))
+    });
+    let all = all.collect::<Result<Vec<_>, _>>()?;
+    if all.is_empty() { Err(AuthoritiesError::None) } else { Ok(all) }
 }
 
 #[cfg(test)]

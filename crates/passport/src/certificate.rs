@@ -4,17 +4,16 @@ use machine::WallTime;
 use ring::signature::{ECDSA_P256_SHA256_FIXED, UnparsedPublicKey};
 use serde_json::{Map, Value};
 
+use crate::Authorities;
+use crate::path::Path;
 use crate::token::Invalid;
 use crate::x509::{Usage, X509};
-use crate::{Authorities, seconds};
 
 /// A signer's certificate that chains to a trusted CA.
 #[derive(Clone, Debug)]
 pub struct Certificate {
     key: Vec<u8>,
-    /// The signer's certificate, then its issuers below the trusted CA.
-    path: Vec<X509>,
-    anchor: X509,
+    path: Path,
 }
 
 impl Certificate {
@@ -24,39 +23,43 @@ impl Certificate {
     /// It is malformed, has another key type or no TNAuthList, or does not chain to one of the CAs at `now`.
     pub fn read(bytes: &[u8], authorities: &Authorities, now: WallTime) -> Result<Certificate, Invalid> {
         let chain = X509::read_all(bytes).ok_or(Invalid::Certificate)?;
-        let (path, anchor) = authorities.path(chain, now).ok_or(Invalid::Untrusted)?;
-        let own = path.first().filter(|it| !it.is_ca && it.may_sign(Usage::Signature));
-        let own = own.ok_or(Invalid::Certificate)?;
+        let path = Path::find(&chain, authorities.of_signers(), now).ok_or(Invalid::Untrusted)?;
+        let own = path.end_entity();
+        if own.is_ca() || !own.may_sign(Usage::Signature) {
+            return Err(Invalid::Certificate);
+        }
         let key = own.key_info.strip_prefix(P256).ok_or(Invalid::Certificate)?.to_vec();
         own.numbers.as_ref().ok_or(Invalid::NoNumbers)?;
-        Ok(Certificate { key, path, anchor: anchor.clone() })
+        Ok(Certificate { key, path })
     }
 
     /// The URLs of the CRLs that it and its issuers name, each once.
     pub fn revocation_lists(&self) -> Vec<&str> {
-        let mut urls: Vec<&str> = self.path.iter().filter_map(|it| it.list_url.as_deref()).collect();
+        let points = self.path.links().flat_map(|(certificate, _)| &certificate.distribution_points);
+        let mut urls: Vec<&str> = points.flat_map(|point| &point.urls).map(String::as_str).collect();
         urls.sort_unstable();
         urls.dedup();
         urls
     }
 
-    pub(crate) fn path(&self) -> &[X509] {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Whether it and its issuers are valid at this time.
     pub(crate) fn is_valid_at(&self, now: WallTime) -> bool {
-        self.path.iter().all(|it| it.validity().contains(&seconds(now)))
+        self.path.all().iter().all(|certificate| certificate.is_usable_at(now))
     }
 
     /// Whether its owner may sign for a number. An issuer's list limits all certificates below it (RFC 8226 §9).
     pub(crate) fn covers(&self, number: &str) -> bool {
-        self.path.iter().chain([&self.anchor]).flat_map(|it| &it.numbers).all(|it| it.has(number))
+        self.path.all().iter().flat_map(|certificate| &certificate.numbers).all(|numbers| numbers.has(number))
     }
 
     /// Whether its owner may make these claims (RFC 8226 §8).
     pub(crate) fn allows(&self, claims: &Map<String, Value>) -> bool {
-        self.path.iter().flat_map(|it| &it.constraints).all(|it| it.allow(claims))
+        let mut constraints = self.path.all().iter().flat_map(|certificate| &certificate.constraints);
+        constraints.all(|constraints| constraints.allow(claims))
     }
 
     /// Whether its owner has signed a message (RFC 7518 §3.4).
@@ -150,6 +153,16 @@ mod tests {
         );
     }
 
+    /// A node keeps a certificate for a day, in which its trusted CA may expire.
+    #[test]
+    fn a_certificate_is_valid_no_longer_than_its_trusted_ca() {
+        let ca =
+            intermediate(&root("root"), "ca", |params| params.not_after = rcgen::date_time_ymd(2026, 12, 21));
+        let certificate = read(&issue(&ca, &key(), OF_CARRIER, |_| {}), &ca).unwrap();
+        assert!(certificate.is_valid_at(WallTime(NOW.0 + 86_400_000)));
+        assert!(!certificate.is_valid_at(WallTime(NOW.0 + 86_401_000)));
+    }
+
     /// RFC 5280 §6.1.4 (k) to (o).
     #[test]
     fn only_a_valid_ca_may_stand_between_a_signer_and_its_root() {
@@ -178,7 +191,7 @@ mod tests {
     }
 
     /// A chain of an approved CA as it was published on 2025-08-18 (martinisecurity/shaken-pki-reports): its policies
-    /// are critical, and its root has a key on P-521, so that the intermediate must be trusted itself.
+    /// are critical. Its root is not in it, so the intermediate is trusted itself.
     #[test]
     fn a_published_chain_is_accepted() {
         const CHAIN: &str = include_str!("../data/published.pem");

@@ -47,7 +47,7 @@ impl Constraints {
 }
 
 /// The elements in the content of a SEQUENCE.
-fn items(mut content: &[u8]) -> Option<Vec<Any<'_>>> {
+pub(crate) fn items(mut content: &[u8]) -> Option<Vec<Any<'_>>> {
     let mut items = Vec::new();
     while !content.is_empty() {
         let (rest, item) = Any::from_der(content).ok()?;

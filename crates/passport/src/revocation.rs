@@ -10,9 +10,14 @@ use thiserror::Error;
 use x509_parser::asn1_rs::{Any, FromDer as _};
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::revocation_list::{CertificateRevocationList, RevokedCertificate};
+use x509_parser::x509::ReasonCode;
 
-use crate::x509::{DER_SEQUENCE, Name, Signed, Usage, X509, web_url};
-use crate::{Authorities, Certificate, seconds};
+use crate::names::{Name, web_urls};
+use crate::path::Path;
+use crate::scope::{ALL_REASONS, DistributionPoint, Scope};
+use crate::signature::Signed;
+use crate::x509::{DER_SEQUENCE, Usage, X509};
+use crate::{Authorities, Certificate, Invalid, seconds};
 
 /// Why a CRL can't be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -22,13 +27,40 @@ pub enum ListError {
     #[error("it is no CRL in DER or PEM form")]
     Malformed,
     /// Its signature is wrong, or its signer is unknown.
-    #[error("no trusted CA has signed it; add the root of its signer to [sip.stir] authorities")]
+    #[error("no trusted CA has signed it; add the root of its signer to [sip.stir] crl_authorities")]
     Untrusted,
+}
+
+/// Why the CRL at a URL does not show that a certificate is unrevoked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum ListWarning {
+    /// There is no verified copy.
+    #[error("it has not been fetched")]
+    Missing,
+    /// Its successor is due, or it is dated in the future.
+    #[error("it is out of date")]
+    OutOfDate,
+    /// Its issuer is not responsible for the certificate.
+    #[error("it is the CRL of another CA")]
+    OtherIssuer,
+    /// It is limited to other certificates, or to some reasons.
+    #[error("its scope does not cover the certificate")]
+    Scope,
+    /// It has a critical extension that is not supported.
+    #[error("it is a delta CRL, or has an unknown critical extension")]
+    Unsupported,
 }
 
 /// A CRL whose signature is verified.
 #[derive(Clone, Debug)]
 pub struct RevocationList {
+    issuer: Name,
+    /// The SubjectPublicKeyInfo of its signer, and of that signer's trust anchor.
+    signer_key: Vec<u8>,
+    anchor_key: Vec<u8>,
+    scope: Scope,
+    is_supported: bool,
     /// Serial numbers by issuer.
     revoked: BTreeMap<Name, BTreeSet<Vec<u8>>>,
     this_update: i64,
@@ -36,15 +68,75 @@ pub struct RevocationList {
 }
 
 impl RevocationList {
-    /// Whether it revokes a certificate or one of its issuers.
-    pub fn revokes(&self, certificate: &Certificate) -> bool {
-        let is_listed = |it: &X509| self.revoked.get(&it.issuer).is_some_and(|all| all.contains(&it.serial));
-        certificate.path().iter().any(is_listed)
+    /// Looks a certificate and its issuers up in the CRLs that they name (RFC 5280 §6.3.3). `list_at` gives the CRL from
+    /// a URL. Returns warnings, by URL, for each certificate that no set of current CRLs covers.
+    ///
+    /// # Errors
+    /// One of the CRLs revokes one of the certificates, whatever its age and scope.
+    pub fn check<'a, 'b>(
+        certificate: &'a Certificate,
+        list_at: impl Fn(&str) -> Option<&'b RevocationList>,
+        now: WallTime,
+    ) -> Result<BTreeMap<&'a str, ListWarning>, Invalid> {
+        if certificate
+            .revocation_lists()
+            .into_iter()
+            .filter_map(&list_at)
+            .any(|list| list.revokes(certificate))
+        {
+            return Err(Invalid::Revoked);
+        }
+        let path = certificate.path();
+        let mut warnings = BTreeMap::new();
+        for (subject, issuer) in path.links() {
+            let mut covered = 0;
+            let mut gaps = Vec::new();
+            for point in &subject.distribution_points {
+                for url in &point.urls {
+                    let gap = match list_at(url) {
+                        None => ListWarning::Missing,
+                        Some(list) if !list.is_current(now) => ListWarning::OutOfDate,
+                        Some(list) if !list.is_supported => ListWarning::Unsupported,
+                        Some(list) if !list.is_responsible(point, issuer, path.anchor()) => {
+                            ListWarning::OtherIssuer
+                        }
+                        Some(list) => {
+                            covered |= list.scope.reasons_for(subject, point);
+                            ListWarning::Scope
+                        }
+                    };
+                    gaps.push((url.as_str(), gap));
+                }
+            }
+            if covered != ALL_REASONS {
+                warnings.extend(gaps);
+            }
+        }
+        Ok(warnings)
     }
 
-    /// Whether its successor is not yet due.
+    /// Whether it revokes a certificate or one of its issuers.
+    fn revokes(&self, certificate: &Certificate) -> bool {
+        let is_listed = |member: &X509| {
+            self.revoked.get(&member.issuer).is_some_and(|serials| serials.contains(&member.serial))
+        };
+        certificate.path().all().iter().any(is_listed)
+    }
+
+    /// Whether its issuer may publish the status of the certificates of `ca` at this point: §6.3.3 (b) (1) and (f).
+    fn is_responsible(&self, point: &DistributionPoint, ca: &X509, anchor: &X509) -> bool {
+        // SHAKEN departs from the RFC twice: its indirect CRL has a root of its own, and certificates of approved CAs name
+        // it without a `cRLIssuer`.
+        if self.scope.is_indirect {
+            return point.issuers.is_empty() || point.issuers.contains(&self.issuer);
+        }
+        self.issuer == ca.subject && (self.signer_key == ca.key_info || self.anchor_key == anchor.key_info)
+    }
+
+    /// Whether it has been issued, and its successor is not yet due.
     pub fn is_current(&self, now: WallTime) -> bool {
-        self.next_update.is_none_or(|due| seconds(now) <= due)
+        let now = seconds(now);
+        self.this_update <= now + CLOCK_SKEW_S && self.next_update.is_none_or(|due| now <= due)
     }
 
     /// Whether it was issued before another.
@@ -57,7 +149,6 @@ impl RevocationList {
 #[derive(Debug)]
 pub struct UnverifiedList {
     list: RevocationList,
-    issuer: Name,
     signed: Signed,
     signer_url: Option<String>,
 }
@@ -87,25 +178,38 @@ impl UnverifiedList {
             if let Some(named) = issuer_of(entry) {
                 serials = revoked.entry(named).or_default();
             }
-            serials.insert(entry.serial().to_bytes_be());
+            if !matches!(entry.reason_code(), Some((_, ReasonCode::RemoveFromCRL))) {
+                serials.insert(entry.serial().to_bytes_be());
+            }
         }
-        let signer_url =
-            parsed.extensions().iter().find_map(|extension| match extension.parsed_extension() {
+        let mut entry_extensions =
+            parsed.iter_revoked_certificates().flat_map(RevokedCertificate::extensions);
+        let mut list = RevocationList {
+            issuer,
+            signer_key: Vec::new(),
+            anchor_key: Vec::new(),
+            scope: Scope::FULL,
+            is_supported: entry_extensions
+                .all(|extension| !extension.critical || extension.oid.as_bytes() == CERTIFICATE_ISSUER),
+            revoked,
+            this_update: parsed.last_update().timestamp(),
+            next_update: parsed.next_update().map(|due| due.timestamp()),
+        };
+        let mut signer_url = None;
+        for extension in parsed.extensions() {
+            match extension.parsed_extension() {
                 ParsedExtension::AuthorityInfoAccess(access) => {
-                    access.iter().find_map(|it| web_url(&it.access_location))
+                    signer_url =
+                        web_urls(access.iter().map(|entry| &entry.access_location)).into_iter().next();
                 }
-                _ => None,
-            });
-        let (this_update, next_update) =
-            (parsed.last_update().timestamp(), parsed.next_update().map(|it| it.timestamp()));
+                ParsedExtension::IssuingDistributionPoint(point) => list.scope = Scope::of(point),
+                ParsedExtension::AuthorityKeyIdentifier(_) => {}
+                _ => list.is_supported &= !extension.critical && extension.oid.as_bytes() != DELTA_INDICATOR,
+            }
+        }
         let signed =
             Signed::new(parsed.tbs_cert_list.as_ref(), &parsed.signature_algorithm, &parsed.signature_value);
-        Some(UnverifiedList {
-            list: RevocationList { revoked, this_update, next_update },
-            issuer,
-            signed,
-            signer_url,
-        })
+        Some(UnverifiedList { list, signed, signer_url })
     }
 
     /// The URL of its signer's certificate (RFC 5280 §5.2.7).
@@ -121,8 +225,12 @@ impl UnverifiedList {
         &self,
         named_by: &Certificate,
         authorities: &Authorities,
+        now: WallTime,
     ) -> Result<RevocationList, ListError> {
-        self.verify_by(named_by.path().iter().skip(1).chain(authorities.all()))
+        let path = named_by.path();
+        let issuers = path.links().map(|(_, issuer)| (issuer, path.anchor()));
+        let trusted = authorities.of_lists().iter().filter(|entry| entry.is_usable_at(now));
+        self.verify_by(issuers.chain(trusted.map(|entry| (entry, entry))))
     }
 
     /// Verifies it with the certificate from [`UnverifiedList::signer_url`].
@@ -135,17 +243,25 @@ impl UnverifiedList {
         authorities: &Authorities,
         now: WallTime,
     ) -> Result<RevocationList, ListError> {
-        let path = X509::read_all(signer).and_then(|chain| authorities.path(chain, now));
-        self.verify_by(path.iter().flat_map(|(path, _)| path.first()))
+        let path = X509::read_all(signer).and_then(|chain| Path::find(&chain, authorities.of_lists(), now));
+        self.verify_by(path.iter().map(|path| (path.end_entity(), path.anchor())))
     }
 
+    /// Verifies it with one of these certificates, each of which comes with its trust anchor.
     fn verify_by<'a>(
         &self,
-        mut signers: impl Iterator<Item = &'a X509>,
+        mut signers: impl Iterator<Item = (&'a X509, &'a X509)>,
     ) -> Result<RevocationList, ListError> {
-        let is_signed =
-            signers.any(|it| it.may_sign(Usage::Lists) && it.has_issued(&self.issuer, &self.signed));
-        is_signed.then(|| self.list.clone()).ok_or(ListError::Untrusted)
+        let (signer, anchor) = signers
+            .find(|(signer, _)| {
+                signer.may_sign(Usage::Lists) && signer.has_issued(&self.list.issuer, &self.signed)
+            })
+            .ok_or(ListError::Untrusted)?;
+        Ok(RevocationList {
+            signer_key: signer.key_info.clone(),
+            anchor_key: anchor.key_info.clone(),
+            ..self.list.clone()
+        })
     }
 }
 
@@ -161,13 +277,16 @@ fn issuer_of(entry: &RevokedCertificate<'_>) -> Option<Name> {
     }
 }
 
-/// 2.5.29.29.
+/// The time by which the clock of a CRL's issuer may be ahead.
+const CLOCK_SKEW_S: i64 = 60;
+/// 2.5.29.27 and .29.
+const DELTA_INDICATOR: &[u8] = &[0x55, 0x1D, 27];
 const CERTIFICATE_ISSUER: &[u8] = &[0x55, 0x1D, 29];
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{NOW, root, trusting};
+    use crate::fixture::{NOW, OF_CARRIER, issue, key, root, trusting};
 
     /// The PEM blocks of the file, which `data/indirect.py` writes with Python's `cryptography`.
     fn block(name: &str) -> &'static [u8] {
@@ -205,7 +324,7 @@ mod tests {
         let fetched = UnverifiedList::read(block("list")).unwrap();
         let administrator = Authorities::read(block("administrator")).unwrap();
         let untrusted = Some(ListError::Untrusted);
-        assert_eq!(fetched.verify(&certificate("first 1"), &administrator).err(), untrusted);
+        assert_eq!(fetched.verify(&certificate("first 1"), &administrator, NOW).err(), untrusted);
         assert_eq!(
             fetched.verify_with(block("list signer"), &trusting(&root("other")), NOW).err(),
             untrusted
@@ -216,17 +335,30 @@ mod tests {
         );
         assert!(
             fetched
-                .verify(&certificate("first 1"), &Authorities::read(block("list signer")).unwrap())
+                .verify(&certificate("first 1"), &Authorities::read(block("list signer")).unwrap(), NOW)
                 .is_ok()
         );
+    }
+
+    #[test]
+    fn a_crl_authority_is_trusted_for_lists_and_not_for_signers() {
+        let for_lists = root("for lists");
+        let pem = [block("administrator"), for_lists.pem().as_bytes()].concat();
+        let authorities = Authorities::read(block("root")).unwrap().with_crl_authorities(&pem).unwrap();
+        let fetched = UnverifiedList::read(block("list")).unwrap();
+        assert!(fetched.verify_with(block("list signer"), &authorities, NOW).is_ok());
+        assert!(Certificate::read(block("first 1"), &authorities, NOW).is_ok());
+        let signer = issue(&for_lists, &key(), OF_CARRIER, |_| {});
+        assert_eq!(Certificate::read(signer.as_bytes(), &authorities, NOW).err(), Some(Invalid::Untrusted));
     }
 
     #[test]
     fn a_changed_list_is_rejected_without_a_panic() {
         let der = CertificateRevocationListDer::from_pem_slice(block("list")).unwrap();
         let signer = X509::read_all(block("list signer")).unwrap();
-        let is_taken =
-            |der: &[u8]| UnverifiedList::read(der).is_ok_and(|it| it.verify_by(signer.iter()).is_ok());
+        let is_taken = |der: &[u8]| {
+            UnverifiedList::read(der).is_ok_and(|list| list.verify_by(signer.iter().zip(&signer)).is_ok())
+        };
         assert!(is_taken(&der));
         // The last 90 bytes have the signature and its framing.
         for place in 4..der.len() - 90 {

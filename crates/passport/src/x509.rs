@@ -1,18 +1,22 @@
-//! The parts of an X.509 certificate that STIR reads, and the signatures of CAs (RFC 5280).
+//! The parts of an X.509 certificate that STIR reads (RFC 5280).
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 
-use ring::signature::{self as algorithms, UnparsedPublicKey, VerificationAlgorithm};
+use machine::WallTime;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use x509_parser::asn1_rs::{BitString, FromDer as _};
+use x509_parser::asn1_rs::FromDer as _;
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::{DistributionPointName, GeneralName, ParsedExtension, X509Extension};
-use x509_parser::x509::{AlgorithmIdentifier, X509Name};
+use x509_parser::extensions::{ParsedExtension, X509Extension};
+use x509_parser::x509::X509Version;
 
 use crate::constraints::Constraints;
+use crate::names::{Name, NameConstraints, TypedName};
 use crate::numbers::Numbers;
+use crate::policies::Policies;
+use crate::scope::DistributionPoint;
+use crate::seconds;
+use crate::signature::Signed;
 
 /// A parsed certificate, not yet validated.
 #[derive(Clone, Debug, Default)]
@@ -26,17 +30,24 @@ pub(crate) struct X509 {
     pub signed: Signed,
     /// `notBefore` and `notAfter`, in seconds since 1970.
     validity: (i64, i64),
-    pub is_ca: bool,
+    is_version_1: bool,
+    /// `cA` of basicConstraints, if it has the extension.
+    ca: Option<bool>,
     /// The maximum number of CAs below it.
     pub path_max: Option<u32>,
     /// The bits of keyUsage, if it has the extension.
     usage: Option<u16>,
-    /// Whether it has an unknown critical extension, or is meant for another purpose only.
-    pub is_unusable: bool,
+    /// Whether it has an unknown critical extension, or a malformed one that path validation needs.
+    is_unusable: bool,
+    /// Whether its extended key usage is for another purpose only.
+    pub has_other_purpose: bool,
+    /// The names that its issuers' constraints apply to.
+    pub names: Vec<TypedName>,
+    pub name_constraints: NameConstraints,
+    pub policies: Policies,
     pub numbers: Option<Numbers>,
     pub constraints: Vec<Constraints>,
-    /// The URL of its CRL.
-    pub list_url: Option<String>,
+    pub distribution_points: Vec<DistributionPoint>,
 }
 
 /// A bit of keyUsage (RFC 5280 §4.2.1.3).
@@ -63,6 +74,10 @@ impl X509 {
                 &parsed.signature_value,
             ),
             validity: (parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp()),
+            is_version_1: parsed.version() == X509Version::V1,
+            // RFC 5280 §4.1.1.2.
+            is_unusable: parsed.signature_algorithm.algorithm != parsed.signature.algorithm,
+            names: TypedName::in_subject(parsed.subject()),
             ..X509::default()
         };
         let mut seen = BTreeSet::new();
@@ -92,107 +107,101 @@ impl X509 {
             (CLAIM_CONSTRAINTS | ENHANCED_CLAIM_CONSTRAINTS, _) => {
                 self.constraints.push(Constraints::read(extension.value)?);
             }
-            (_, ParsedExtension::BasicConstraints(it)) => {
-                (self.is_ca, self.path_max) = (it.ca, it.path_len_constraint)
+            (_, ParsedExtension::BasicConstraints(basic)) => {
+                self.ca = Some(basic.ca);
+                self.path_max = basic.path_len_constraint;
             }
-            (_, ParsedExtension::KeyUsage(it)) => self.usage = Some(it.flags),
-            (_, ParsedExtension::ExtendedKeyUsage(it)) => self.is_unusable |= !it.any && !it.client_auth,
+            (_, ParsedExtension::KeyUsage(usage)) => self.usage = Some(usage.flags),
+            (_, ParsedExtension::ExtendedKeyUsage(usage)) => {
+                self.has_other_purpose = !usage.any && !usage.client_auth
+            }
             (_, ParsedExtension::CRLDistributionPoints(points)) => {
-                self.list_url = points.iter().find_map(|point| match point.distribution_point.as_ref()? {
-                    DistributionPointName::FullName(names) => names.iter().find_map(web_url),
-                    DistributionPointName::NameRelativeToCRLIssuer(_) => None,
-                });
+                self.distribution_points = DistributionPoint::all_in(points);
             }
-            // Any policy is accepted (RFC 5280 §6.1.1 c), and STIR has no use for alternative names.
-            (_, ParsedExtension::CertificatePolicies(_) | ParsedExtension::SubjectAlternativeName(_)) => {}
+            (_, ParsedExtension::SubjectAlternativeName(names)) => {
+                self.names.extend(names.general_names.iter().map(TypedName::of));
+            }
+            (_, ParsedExtension::NameConstraints(constraints)) => {
+                match NameConstraints::of(constraints, extension.value) {
+                    Some(constraints) => self.name_constraints = constraints,
+                    None => self.is_unusable = true,
+                }
+            }
+            (_, ParsedExtension::CertificatePolicies(policies)) => {
+                self.policies.asserted =
+                    policies.iter().map(|policy| policy.policy_id.as_bytes().to_vec()).collect();
+            }
+            (_, ParsedExtension::PolicyMappings(all)) => {
+                for mapping in &all.mappings {
+                    let from = mapping.issuer_domain_policy.as_bytes().to_vec();
+                    self.policies.mappings.push((from, mapping.subject_domain_policy.as_bytes().to_vec()));
+                }
+            }
+            (_, ParsedExtension::PolicyConstraints(constraints)) => {
+                self.policies.require_explicit = constraints.require_explicit_policy;
+                self.policies.inhibit_mapping = constraints.inhibit_policy_mapping;
+            }
+            (_, ParsedExtension::InhibitAnyPolicy(inhibit)) => {
+                self.policies.inhibit_any = Some(inhibit.skip_certs)
+            }
+            // A restriction that can't be parsed must not count as absent.
+            ([0x55, 0x1D, number], _) if RESTRICTIONS.contains(number) => self.is_unusable = true,
             _ => self.is_unusable |= extension.critical,
         }
         Some(())
     }
 
-    /// The seconds since 1970 in which it is valid.
-    pub const fn validity(&self) -> RangeInclusive<i64> {
-        self.validity.0..=self.validity.1
+    /// Whether it is valid at this time, and all of its restrictions are understood.
+    pub fn is_usable_at(&self, now: WallTime) -> bool {
+        !self.is_unusable && (self.validity.0..=self.validity.1).contains(&seconds(now))
+    }
+
+    pub fn is_ca(&self) -> bool {
+        self.ca == Some(true)
+    }
+
+    pub fn is_self_issued(&self) -> bool {
+        self.subject == self.issuer
+    }
+
+    /// Whether it may issue certificates as part of a fetched chain.
+    pub fn may_be_intermediate(&self) -> bool {
+        self.is_ca() && self.may_sign(Usage::Certificates) && !self.has_other_purpose
+    }
+
+    /// Whether it may issue certificates if it is trusted itself.
+    pub fn may_be_anchor(&self) -> bool {
+        self.is_ca_if_trusted() && self.may_sign(Usage::Certificates)
+    }
+
+    /// A trusted CA may lack basicConstraints if it has keyUsage, or is a root of version 1, which has no extensions.
+    fn is_ca_if_trusted(&self) -> bool {
+        self.ca.unwrap_or(self.usage.is_some() || (self.is_version_1 && self.is_self_issued()))
     }
 
     /// Whether its key may be used for this. Without keyUsage, only a CA may sign CRLs.
     pub fn may_sign(&self, usage: Usage) -> bool {
-        self.usage.map_or(self.is_ca || !matches!(usage, Usage::Lists), |bits| bits >> usage as u16 & 1 == 1)
+        match self.usage {
+            Some(bits) => bits >> usage as u16 & 1 == 1,
+            None => self.is_ca_if_trusted() || !matches!(usage, Usage::Lists),
+        }
     }
 
     /// Whether it has signed something in the name of `issuer`.
     pub fn has_issued(&self, issuer: &Name, signed: &Signed) -> bool {
-        let algorithm: &dyn VerificationAlgorithm = match (signed.algorithm.as_slice(), self.key.len()) {
-            _ if self.subject != *issuer => return false,
-            (ECDSA_SHA256, P256_BYTES) => &algorithms::ECDSA_P256_SHA256_ASN1,
-            (ECDSA_SHA384, P256_BYTES) => &algorithms::ECDSA_P256_SHA384_ASN1,
-            (ECDSA_SHA256, P384_BYTES) => &algorithms::ECDSA_P384_SHA256_ASN1,
-            (ECDSA_SHA384, P384_BYTES) => &algorithms::ECDSA_P384_SHA384_ASN1,
-            (RSA_SHA256, _) => &algorithms::RSA_PKCS1_2048_8192_SHA256,
-            (RSA_SHA384, _) => &algorithms::RSA_PKCS1_2048_8192_SHA384,
-            (RSA_SHA512, _) => &algorithms::RSA_PKCS1_2048_8192_SHA512,
-            (ED25519, _) => &algorithms::ED25519,
-            _ => return false,
-        };
-        UnparsedPublicKey::new(algorithm, &self.key).verify(&signed.bytes, &signed.signature).is_ok()
+        self.subject == *issuer && signed.is_by(&self.key)
     }
-}
-
-/// The signed part of a certificate or CRL, with its signature.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Signed {
-    bytes: Vec<u8>,
-    algorithm: Vec<u8>,
-    signature: Vec<u8>,
-}
-
-impl Signed {
-    pub fn new(bytes: &[u8], algorithm: &AlgorithmIdentifier<'_>, signature: &BitString<'_>) -> Signed {
-        let algorithm = algorithm.algorithm.as_bytes().to_vec();
-        Signed { bytes: bytes.to_vec(), algorithm, signature: signature.data.to_vec() }
-    }
-}
-
-/// A distinguished name, without regard to case, string types and the order of its attributes: the CAs of SHAKEN write
-/// one name in several orders.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Name(BTreeSet<(Vec<u8>, Vec<u8>)>);
-
-impl Name {
-    pub fn of(name: &X509Name<'_>) -> Name {
-        let attributes = name.iter_attributes();
-        Name(
-            attributes
-                .map(|it| (it.attr_type().as_bytes().to_vec(), it.as_slice().to_ascii_lowercase()))
-                .collect(),
-        )
-    }
-}
-
-/// The URL in a name, if it is one of HTTP or HTTPS.
-pub(crate) fn web_url(name: &GeneralName<'_>) -> Option<String> {
-    let GeneralName::URI(url) = name else { return None };
-    (url.starts_with("https://") || url.starts_with("http://")).then(|| (*url).to_owned())
 }
 
 /// The first octet of a certificate or CRL in DER form.
 pub(crate) const DER_SEQUENCE: u8 = 0x30;
 /// The maximum length of a certificate chain.
 const CHAIN_MAX: usize = 8;
-/// The lengths of uncompressed points.
-const P256_BYTES: usize = 65;
-const P384_BYTES: usize = 97;
 
 /// 1.3.6.1.5.5.7.1.26 and .27 (RFC 8226 §11.1), and .33 (RFC 9118 §3).
 const TN_AUTH_LIST: &[u8] = &[0x2B, 6, 1, 5, 5, 7, 1, 26];
 const CLAIM_CONSTRAINTS: &[u8] = &[0x2B, 6, 1, 5, 5, 7, 1, 27];
 const ENHANCED_CLAIM_CONSTRAINTS: &[u8] = &[0x2B, 6, 1, 5, 5, 7, 1, 33];
-/// 1.2.840.10045.4.3.2 and .3 (RFC 5758 §3.2).
-const ECDSA_SHA256: &[u8] = &[0x2A, 0x86, 0x48, 0xCE, 0x3D, 4, 3, 2];
-const ECDSA_SHA384: &[u8] = &[0x2A, 0x86, 0x48, 0xCE, 0x3D, 4, 3, 3];
-/// 1.2.840.113549.1.1.11 to .13 (RFC 4055 §5).
-const RSA_SHA256: &[u8] = &[0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 11];
-const RSA_SHA384: &[u8] = &[0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 12];
-const RSA_SHA512: &[u8] = &[0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 13];
-/// 1.3.101.112 (RFC 8410 §3).
-const ED25519: &[u8] = &[0x2B, 0x65, 0x70];
+/// Below 2.5.29: keyUsage, subjectAltName, basicConstraints, nameConstraints, cRLDistributionPoints, policyMappings,
+/// policyConstraints, extKeyUsage and inhibitAnyPolicy.
+const RESTRICTIONS: &[u8] = &[15, 17, 19, 30, 31, 33, 36, 37, 54];

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::join_all;
 use machine::Instant;
-use passport::{Authorities, Certificate, Invalid, RevocationList, UnverifiedList};
+use passport::{Authorities, Certificate, Invalid, ListWarning, RevocationList, UnverifiedList};
 
 use crate::admission::answers::{Answer, Answers, fetch_foreign, until};
 use crate::lock;
@@ -34,7 +34,7 @@ impl RevocationLists {
         RevocationLists { site, fetches: Answers::good_for(REFRESH), known: Arc::default() }
     }
 
-    /// Looks a certificate up in the lists that it names. Returns a warning for each that is missing or out of date.
+    /// Looks a certificate up in the lists that it names. Returns warnings if they leave its status unknown.
     ///
     /// # Errors
     /// It is revoked.
@@ -46,16 +46,15 @@ impl RevocationLists {
     ) -> Result<Vec<String>, Invalid> {
         let urls = certificate.revocation_lists();
         let lists = join_all(urls.iter().map(|url| self.list(url, certificate, authorities, end))).await;
+        let known: BTreeMap<&str, Known> = urls.into_iter().zip(lists).collect();
+        let list_at = |url: &str| known.get(url)?.list.as_deref();
         let mut warnings = Vec::new();
-        for (url, known) in urls.iter().zip(lists) {
-            match known.list {
-                Some(list) if list.revokes(certificate) => return Err(Invalid::Revoked),
-                Some(list) if list.is_current(self.site.wall()) => {}
-                _ => {
-                    let why = known.error.as_deref().unwrap_or("it is out of date");
-                    warnings.push(format!("identity.stir: no current CRL from {url}: {why}"));
-                }
-            }
+        for (url, warning) in RevocationList::check(certificate, list_at, self.site.wall())? {
+            let why = match (warning, known.get(url).and_then(|known| known.error.as_deref())) {
+                (ListWarning::Missing | ListWarning::OutOfDate, Some(error)) => error.to_owned(),
+                _ => warning.to_string(),
+            };
+            warnings.push(format!("identity.stir: no current CRL from {url}: {why}"));
         }
         Ok(warnings)
     }
@@ -91,7 +90,7 @@ async fn fetch(
 ) -> Answer<RevocationList> {
     let fetched =
         UnverifiedList::read(&fetch_foreign(&site, &url, BYTES_MAX).await?).map_err(|it| it.to_string())?;
-    let verified = match (fetched.verify(&named_by, &authorities), fetched.signer_url()) {
+    let verified = match (fetched.verify(&named_by, &authorities, site.wall()), fetched.signer_url()) {
         (Err(_), Some(url)) => {
             let signer = fetch_foreign(&site, url, BYTES_MAX)
                 .await
