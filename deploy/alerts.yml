@@ -185,7 +185,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.setting }} expires within 30 days, and then nodes can't connect"
       - alert: BanyanPeerCaExpires
-        expr: banyan_certificate_expiry_seconds{setting=~"sip.tls.ca|sip.tls.client_ca|sip.tls.acme.ca|sip.stir.authorities"} - time() < 7 * 86400
+        expr: banyan_certificate_expiry_seconds{setting=~"sip.tls.ca|sip.tls.client_ca|sip.tls.acme.ca|sip.stir.authorities|sip.stir.crl_authorities"} - time() < 7 * 86400
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: a CA in {{ $labels.setting }} expires within a week"

@@ -132,7 +132,8 @@ fn prompts(sources: &[Source], folder: &Path) -> Vec<Problem> {
 /// Checks the STIR CAs that a node file names.
 fn authorities(source: &Source) -> Option<Problem> {
     let (node, _) = config::read_node(source).ok()?;
-    config::problem_at(source, &["sip", "stir", "authorities"], vouchers(&node).err()?)
+    let (key, why) = vouchers(&node).err()?;
+    config::problem_at(source, &["sip", "stir", key], why)
 }
 
 /// `banyan apply`.

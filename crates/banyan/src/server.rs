@@ -68,7 +68,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let certificates = Certificates::read(file, clock.clone())?;
     let mut config = settings(file, certificates.as_ref());
     crate::networks::configure(&mut config, file)?;
-    config.authorities = vouchers(file).map_err(Failure::No)?.map(Arc::new);
+    config.authorities = vouchers(file).map_err(|(_, why)| Failure::No(why))?.map(Arc::new);
     let https = certificates.as_ref().filter(|_| file.http.tls).map(Certificates::https);
     let mut signals = Signals::new(certificates.clone())?;
     let key = cluster_keys(file)?;
@@ -482,12 +482,26 @@ fn cluster(file: &NodeFile, key: Option<&ClusterKeys>) -> Result<Option<ClusterC
 /// The CAs that are trusted for STIR signers of incoming calls.
 ///
 /// # Errors
-/// The file can't be read or used.
-pub fn vouchers(file: &NodeFile) -> std::result::Result<Option<passport::Authorities>, String> {
+/// A file can't be read or used: its key in `[sip.stir]`, and a message.
+pub fn vouchers(
+    file: &NodeFile,
+) -> std::result::Result<Option<passport::Authorities>, (&'static str, String)> {
     let Some(stir) = &file.sip.stir else { return Ok(None) };
-    let failed = |why: String| format!("sip.stir.authorities {}: {why}", stir.authorities.display());
-    let pem = std::fs::read(&stir.authorities).map_err(|error| failed(error.to_string()))?;
-    passport::Authorities::read(&pem).map(Some).map_err(|error| failed(error.to_string()))
+    let mut authorities = read_stir_file("authorities", &stir.authorities, passport::Authorities::read)?;
+    if let Some(path) = &stir.crl_authorities {
+        authorities = read_stir_file("crl_authorities", path, |pem| authorities.with_crl_authorities(pem))?;
+    }
+    Ok(Some(authorities))
+}
+
+fn read_stir_file(
+    key: &'static str,
+    path: &Path,
+    parse: impl FnOnce(&[u8]) -> std::result::Result<passport::Authorities, passport::AuthoritiesError>,
+) -> std::result::Result<passport::Authorities, (&'static str, String)> {
+    let failed = |why: String| (key, format!("sip.stir.{key} {}: {why}", path.display()));
+    let pem = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+    parse(&pem).map_err(|error| failed(error.to_string()))
 }
 
 /// The links to the other nodes.

@@ -162,6 +162,8 @@ pub struct AcmeSection {
 pub struct StirSection {
     /// The file of CAs that are trusted for signers.
     pub authorities: PathBuf,
+    /// The file of CAs that are trusted for CRLs only.
+    pub crl_authorities: Option<PathBuf>,
     /// Hosts whose certificates are fetched though they have private addresses.
     pub hosts: Vec<String>,
 }
@@ -470,6 +472,7 @@ impl NodeFile {
             });
             v.maybe_table("stir", &mut self.sip.stir, StirSection::default, |stir, v| {
                 v.needed("authorities", &mut stir.authorities);
+                v.field("crl_authorities", &mut stir.crl_authorities);
                 v.texts("hosts", &mut stir.hosts, rules::domain);
             });
         });

@@ -54,6 +54,7 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         "two_gateways_at_one_host_each_present_their_own_certificate",
     ),
     ("[sip.stir]", &["authorities"], "fr13_a_signed_caller_is_checked_and_named_by_the_next_node"),
+    ("[sip.stir]", &["crl_authorities"], "a_crl_authority_is_trusted_for_lists_and_not_for_signers"),
     ("[sip.stir]", &["hosts"], "t30_a_caller_can_not_send_the_node_to_a_private_address"),
     ("[cluster]", &["listen", "peers"], "t20_a_node_joins_takes_its_share_and_goes_without_a_trace"),
     ("[cluster]", &["secret_file"], "t21_a_stranger_and_an_id_that_is_taken_are_told_apart"),

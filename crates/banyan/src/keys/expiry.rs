@@ -46,10 +46,16 @@ impl CertificateFile {
     pub fn read_at_start(file: &NodeFile) -> Vec<CertificateFile> {
         let cluster = file.cluster.as_ref();
         let acme = file.sip.tls.as_ref().and_then(|tls| tls.acme.as_ref());
+        let stir = file.sip.stir.as_ref();
         let paths = [
             ("cluster.certificate", Usage::Cluster, cluster.and_then(|table| table.certificate.as_ref())),
             ("cluster.ca", Usage::Cluster, cluster.and_then(|table| table.ca.as_ref())),
-            ("sip.stir.authorities", Usage::StartCas, file.sip.stir.as_ref().map(|stir| &stir.authorities)),
+            ("sip.stir.authorities", Usage::StartCas, stir.map(|stir| &stir.authorities)),
+            (
+                "sip.stir.crl_authorities",
+                Usage::StartCas,
+                stir.and_then(|stir| stir.crl_authorities.as_ref()),
+            ),
             ("sip.tls.acme.ca", Usage::StartCas, acme.and_then(|acme| acme.ca.as_ref())),
         ];
         paths
