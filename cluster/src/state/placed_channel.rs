@@ -28,8 +28,13 @@ impl PlacedChannel {
             .then_some(PlacedChannel { call: placed.id, slot })
     }
 
-    /// Takes the channel from the placed call.
-    pub(super) fn release(&self, state: &mut State, deltas: &mut Vec<Delta>) {
+    /// Takes the channel from the placed call. The new call keeps it through look-ups and failover, but not in a queue.
+    pub(super) fn pass_to(&self, admit: &mut Admit, state: &mut State, deltas: &mut Vec<Delta>) {
+        for target in admit.plan.targets.iter_mut().filter(|target| target.flow().is_none()) {
+            if !target.slots.contains(&self.slot) {
+                target.slots.push(self.slot.clone());
+            }
+        }
         state.slots.release(self.call, std::slice::from_ref(&self.slot));
         let record = state.calls.update(self.call, |record| record.give_up(&self.slot));
         deltas.push(Delta::Call(record.expect("a call that holds a slot has a record").clone()));

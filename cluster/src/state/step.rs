@@ -160,17 +160,20 @@ impl Step<'_> {
         if !admit.emergency {
             self.state.count(&admit.plan.windows);
             self.state.count(&forwarders(admit, target));
-            if let Some(granted) = admit.plan.targets.get(usize::from(target)) {
+            if let Some(granted) = admit.plan.targets.get(usize::from(target))
+                && self.newly_called(target, granted, None).is_some()
+            {
                 self.state.count_callee(&granted.party);
             }
         }
         let passed = PlacedChannel::passing_to(self.state, admit);
+        let mut admitted = admit.clone();
         if let Some(passed) = &passed {
-            passed.release(self.state, self.deltas);
+            passed.pass_to(Arc::make_mut(&mut admitted), self.state, self.deltas);
         }
         self.state.invites.decide(&admit.key, self.call, None);
         let at = self.state.time;
-        let record = CallRecord::admitted(self.call, self.home, epoch, admit.clone(), target, at);
+        let record = CallRecord::admitted(self.call, self.home, epoch, admitted, target, at);
         self.state.slots.take(self.call, &record.slots);
         self.check_limits(&record, passed.map(|channel| channel.slot.scope));
         self.note_emergency_call(admit);
@@ -296,7 +299,8 @@ impl Step<'_> {
     fn newly_called(&self, at: u16, target: &Target, ongoing: Ongoing<'_>) -> Option<Scope> {
         let is_gateway = target.party.trunk().is_none() && self.state.version().counts_gateway_calls();
         let is_counted = ongoing.is_some_and(|(record, attempt)| record.continues_at(attempt, at, target));
-        (is_gateway && !is_counted).then(|| target.party.scope())
+        (is_gateway && !is_counted && !self.state.resources.gate().is_emergency_leg(target))
+            .then(|| target.party.scope())
     }
 
     /// The first target from `from` on for which everything is free.
@@ -461,7 +465,7 @@ impl Step<'_> {
         }
         if let Some(granted) = granted {
             self.state.count(&record.uncounted(granted).cloned().collect::<Vec<_>>());
-            if !admit.emergency && !record.continues_at(attempt, target, granted) {
+            if !admit.emergency && self.newly_called(target, granted, Some((record, attempt))).is_some() {
                 self.state.count_callee(&granted.party);
             }
         }

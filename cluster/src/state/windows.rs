@@ -33,9 +33,6 @@ impl AllWindows {
 
     /// Forgets the gateways that a change of the resources has deleted.
     pub(super) fn follow_gateways(&mut self, before: &Resources, after: &Resources) {
-        if after.gateways.len() >= before.gateways.len() {
-            return;
-        }
         for name in before.gateways.keys().filter(|name| !after.gateways.contains_key(*name)) {
             self.remove(&Scope::Gateway(name.clone()));
         }

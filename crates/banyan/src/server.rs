@@ -600,11 +600,11 @@ pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfi
     let (authorities, allowed) = (crate::tls::system(), &file.media.tenant_networks);
     let servers = Arc::new(SystemResolve::by(file.sip.dns.clone()));
     let resolver = Resolver::new(servers, clock.clone(), Arc::new(TokioSpawn::new(clock.clone())));
-    let names: Arc<dyn env::Hosts> = Arc::new(resolver.clone());
+
     let services = attachments::Services::start(
         &authorities,
         allowed.clone(),
-        names.clone(),
+        Arc::new(resolver.clone()),
         config.and_then(|it| it.recordings.clone()),
     )
     .map_err(|error| Failure::No(format!("cannot start the thread for streams: {error}")))?;
@@ -617,9 +617,9 @@ pub fn world(file: &NodeFile, clock: Arc<SystemClock>, config: Option<&NodeConfi
     let mut world = World::system(clock, Arc::new(disk), relay);
     let network = SystemNetwork::with_floating(floating).with_traffic_class(file.sip.dscp.traffic_class());
     world.network = Arc::new(network);
-    world.resolver = resolver;
+    world.resolver = resolver.clone();
     let hosts = file.sip.stir.as_ref().map(|stir| stir.hosts.clone()).unwrap_or_default();
-    world.documents = Some(Arc::new(Web::new(&authorities, hosts, allowed.clone(), &names)));
+    world.documents = Some(Arc::new(Web::new(&authorities, hosts, allowed.clone(), &resolver)));
     Ok(world)
 }
 

@@ -41,11 +41,12 @@ struct Known {
     records: Option<Records>,
     /// No query is due before this.
     until: Instant,
+    used_at: Instant,
     /// When the last query failed, if it did.
     failed_at: Option<Instant>,
 }
 
-/// The cache size. The entry that expires first is evicted first.
+/// The cache size. The entry that was used longest ago is evicted first.
 const NAMES_MAX: usize = 4_096;
 /// The lower bound on a TTL.
 const TTL_MIN: Duration = Duration::from_secs(1);
@@ -60,6 +61,7 @@ impl Names {
     /// Looks a question up. If a query is due, the caller must send it.
     pub fn look(&mut self, now: Instant, question: &Question) -> Cached {
         let Some(known) = self.known.get_mut(question) else { return Cached::Unknown };
+        known.used_at = now;
         if known.until > now {
             return Cached::Usable(known.records.clone().unwrap_or_default());
         }
@@ -75,13 +77,16 @@ impl Names {
     /// Caches the result of a query and returns the records to use.
     pub fn insert(&mut self, now: Instant, question: &Question, answer: Answer) -> Records {
         let known = match answer {
-            Answer::Said(records, ttl) => {
-                Known { records: Some(records), until: now + ttl.clamp(TTL_MIN, TTL_MAX), failed_at: None }
-            }
+            Answer::Said(records, ttl) => Known {
+                records: Some(records),
+                until: now + ttl.clamp(TTL_MIN, TTL_MAX),
+                used_at: now,
+                failed_at: None,
+            },
             Answer::Failed => {
                 let records = self.known.get(question).and_then(|known| known.records.clone());
                 let pause = if records.is_some() { AGAIN } else { TTL_MIN };
-                Known { records, until: now + pause, failed_at: Some(now) }
+                Known { records, until: now + pause, used_at: now, failed_at: Some(now) }
             }
         };
         let records = known.records.clone().unwrap_or_default();
@@ -94,7 +99,8 @@ impl Names {
         if self.known.len() < NAMES_MAX || self.known.contains_key(for_one) {
             return;
         }
-        let oldest = self.known.iter().min_by_key(|(_, it)| it.until).map(|(question, _)| question.clone());
+        let oldest =
+            self.known.iter().min_by_key(|(_, known)| known.used_at).map(|(question, _)| question.clone());
         if let Some(oldest) = oldest {
             self.known.remove(&oldest);
         }

@@ -12,7 +12,7 @@ use crate::dialled::Dialled;
 use crate::name::Name;
 use crate::number::escape;
 use crate::order::Order;
-use crate::party::{Party, Scope, Side, Slot};
+use crate::party::{Scope, Side, Slot};
 use crate::plan::Target;
 use crate::portability::{LookedUp, Lookups};
 use crate::redirect::Forwarded;
@@ -151,8 +151,8 @@ impl<'a> Gate<'a> {
     }
 
     /// Makes each leg to a carrier that `caller` pays for take a slot of its `limits.paid_legs`, if it has that limit.
-    pub fn limit_paid_legs(self, caller: &Party, targets: &mut [Target]) {
-        let Some(trunk) = caller.trunk().and_then(|name| self.0.trunks.get(name)) else { return };
+    pub fn limit_paid_legs(self, caller: Option<&Name>, targets: &mut [Target]) {
+        let Some(trunk) = caller.and_then(|name| self.0.trunks.get(name)) else { return };
         if trunk.limits.paid_legs.is_none() {
             return;
         }
@@ -163,15 +163,15 @@ impl<'a> Gate<'a> {
         for target in targets {
             let is_paid_by_caller = target.forwarded.as_ref().is_none_or(|payer| payer.trunk == trunk.name);
             let counts = target.party.trunk().is_none() && is_paid_by_caller && !target.is_failover;
-            if counts && !self.is_emergency_leg(trunk, target) && !target.slots.contains(&slot) {
+            if counts && !self.is_emergency_leg(target) && !target.slots.contains(&slot) {
                 target.slots.push(slot.clone());
             }
         }
     }
 
-    /// Whether a target is the leg of a call that `trunk` forwards to an emergency number.
-    fn is_emergency_leg(self, trunk: &Trunk, target: &Target) -> bool {
-        target.forwarded.as_ref().is_some_and(|leg| DialPlan::is_emergency(self.0, &trunk.name, &leg.called))
+    /// Whether a target is the leg of a call that a trunk forwards to an emergency number.
+    pub fn is_emergency_leg(self, target: &Target) -> bool {
+        target.forwarded.as_ref().is_some_and(|leg| DialPlan::is_emergency(self.0, &leg.trunk, &leg.called))
     }
 
     /// The number to which `trunk` transfers a call by REFER, if it may dial that number.

@@ -21,6 +21,8 @@ pub struct Offered {
     pub user: String,
     /// The destination: its `maddr`, else its host.
     pub host: Host,
+    /// The host in `uri`, to which the destination may send the request on.
+    pub uri_host: Host,
     /// The port, where it names one.
     pub port: Option<u16>,
     /// By which transport.
@@ -159,7 +161,9 @@ impl Redirect {
         let mut allowed = Vec::new();
         for contact in offered {
             match (self.rule(&contact.host), forwarder) {
-                _ if allowed.len() >= TARGETS_MAX || self.denies(&contact.host) => {}
+                _ if allowed.len() >= TARGETS_MAX
+                    || self.denies(&contact.host)
+                    || self.denies(&contact.uri_host) => {}
                 (Some(rule), _) => allowed.push(self.sent_on(from, contact, rule.to_string(), hops)),
                 (None, Some(_)) if planted("stranger-forwarded-to") => {
                     allowed.push(self.sent_on(from, contact, String::new(), hops));
@@ -324,6 +328,7 @@ mod tests {
             uri: format!("sip:12035554433@{host}"),
             user: "12035554433".into(),
             host: Host::parse(host).unwrap(),
+            uri_host: Host::parse(host).unwrap(),
             port: None,
             transport: Transport::Udp,
             q,

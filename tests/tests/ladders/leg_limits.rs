@@ -109,3 +109,31 @@ fn a_placed_call_holds_one_channel_whichever_party_is_the_trunks_own() {
         assert_eq!(ladder.channels("pbx"), 0);
     }
 }
+
+#[test]
+fn a_placed_call_keeps_its_channel_when_its_own_pbx_fails_over() {
+    let ladder = cluster(1);
+    let delivery = format!("delivery = {{ targets = ['sip:192.0.2.1'], failover = ['number:{OTHER}'] }}");
+    ladder
+        .set("trunk pbx", &format!("limits.concurrent = 1\ndefault_caller_id = '+14155551234'\n{delivery}"));
+    ladder.add("[[number]]\ne164 = '+14155551234'\ntrunk = 'pbx'");
+    let [pbx, carrier, _] = parties(&ladder);
+    ladder
+        .api()
+        .with_key("one")
+        .post("/v1/calls", &json!({ "trunk": "pbx", "from": NUMBER, "to": "+14155551234" }));
+    carrier.is_called().responds(200).receives("ACK");
+    pbx.is_called().responds(500);
+    carrier.is_called().responds(200).receives("ACK");
+    assert_eq!(ladder.channels("pbx"), 1);
+}
+
+#[test]
+fn a_call_that_is_forwarded_to_an_emergency_number_passes_a_gateways_rate() {
+    let ladder = cluster(1);
+    ladder.set("gateway second", "limits.per_day = 0");
+    ladder.add("[emergency]\nnumbers = ['112']\ngateways = ['second']");
+    ladder.add("[[number]]\ne164 = '+14155551234'\ntrunk = 'pbx'\ndelivery = ['number:112']");
+    let [_, first, second] = parties(&ladder);
+    second.answers(first.calls("+14155551234"));
+}

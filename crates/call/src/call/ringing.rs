@@ -169,8 +169,9 @@ impl Call {
             && dialer.is_at_contact()
         {
             let host = trunk::Hop { transport: invite.flow().transport, address: invite.flow().remote };
-            let is_probed =
-                cx.settings(Side::Egress).is_some_and(|settings| !settings.probe.interval.is_zero());
+            // A probe goes to the address, for which the host may have no certificate.
+            let is_probed = host.transport != trunk::Transport::Tls
+                && cx.settings(Side::Egress).is_some_and(|settings| !settings.probe.interval.is_zero());
             cx.report(Event::ContactSilent { host, is_probed });
         }
         if is_cancelled {

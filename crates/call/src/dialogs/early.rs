@@ -110,7 +110,17 @@ impl Dialogs {
             return self.send_digit(cx, side, digit, ms);
         }
         if self.is_sending(side, Method::Info) {
-            return self.queued.push((side, Queued::EarlyDigit(Box::new((fork, flow)), digit, ms)));
+            if self.queued.len() < EARLY_DIGITS_MAX {
+                self.queued.push((side, Queued::EarlyDigit(Box::new((fork, flow)), digit, ms)));
+            }
+            return;
+        }
+        let Some(numbers) = self.early.get(side, fork).map(|dialog| dialog.state().cseq) else { return };
+        if side == Side::Egress && numbers.left() < 2 * NUMBERS_KEPT {
+            Dialogs::reserve_numbers(cx, side, numbers.reserved_to());
+        }
+        if numbers.left() <= NUMBERS_KEPT {
+            return;
         }
         let text = digits::written(digit, ms);
         let body = dialog::Body { content_type: digits::RELAYED, bytes: text.as_bytes() };
@@ -146,3 +156,8 @@ impl Dialogs {
         })
     }
 }
+
+/// The most digits that wait for the response to an INFO.
+const EARLY_DIGITS_MAX: usize = 32;
+/// The CSeqs that digits leave for PRACK, UPDATE and BYE.
+const NUMBERS_KEPT: u32 = 8;

@@ -3,9 +3,10 @@
 use std::net::{IpAddr, SocketAddr};
 
 use env::{RelayEntry, SideConfig};
-use record::Flow;
+use record::{Flow, Side};
 use trunk::settings::Nat;
 
+use crate::base::identity::Identity;
 use crate::base::sides::Sides;
 
 /// The latching state of one peer.
@@ -57,7 +58,15 @@ pub(crate) fn signal(latches: &mut Option<Box<Sides<Latch>>>, stream: u8, entry:
 
 /// Where a peer behind NAT is sent media until its first packet arrives: the source of its SIP, at the port in its SDP, which
 /// most NATs keep. `None` if the address in its SDP may be reachable.
-pub(crate) fn presumed(nat: Nat, flow: &Flow, named: SocketAddr) -> Option<SocketAddr> {
+pub(crate) fn presume(identity: &Identity, side: Side, flow: &Flow, named: SocketAddr) -> Option<SocketAddr> {
+    let nat = identity.nat(side);
+    // A carrier may have its media in a private network that we reach.
+    let may_be_hidden = nat == Nat::Always || identity.party_of(side)?.trunk().is_some();
+    let is_proxied = identity.settings(side)?.outbound.proxy.is_some();
+    if may_be_hidden && !is_proxied { presumed(nat, flow, named) } else { None }
+}
+
+fn presumed(nat: Nat, flow: &Flow, named: SocketAddr) -> Option<SocketAddr> {
     let source = flow.remote.ip();
     let is_behind_nat = match nat {
         Nat::Never => false,

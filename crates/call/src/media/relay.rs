@@ -67,7 +67,15 @@ impl Media {
             let is_over = near.is_some() && far.is_some() && (a.is_none() || b.is_none());
             let kind = if is_rtp { RelayKind::Rtp { clock_rate } } else { RelayKind::Datagrams };
             let side = |port: u16, side: Side, flow: &Flow, media: Option<MediaFacts>| {
-                side_config(self.addresses(cx, side).0, port, cx.nat(side), flow, media)
+                let config =
+                    side_config(self.addresses(cx, side).0, port, cx.nat(side), flow.remote.ip(), media);
+                // The first packet of a peer corrects a wrong guess, so there is none for a peer that does not send.
+                let named =
+                    config.remote.filter(|remote| config.sends && remote.rtp.ip() != flow.remote.ip());
+                SideConfig {
+                    learned: named.and_then(|named| latch::presume(cx, side, flow, named.rtp)),
+                    ..config
+                }
             };
             let keys = |side, session: Option<&Session<'_>>| {
                 self.keys(cx, side, index, session.and_then(|session| session.media().get(index)))
@@ -305,8 +313,13 @@ fn typed(sessions: [&Option<Session<'_>>; 2], index: usize) -> u128 {
     digits.fold(0, |all, codec| all | 1u128.checked_shl(u32::from(codec.payload)).unwrap_or_default())
 }
 
-fn side_config(ours: IpAddr, port: u16, nat: Nat, flow: &Flow, media: Option<MediaFacts>) -> SideConfig {
-    let signalled_from = flow.remote.ip();
+fn side_config(
+    ours: IpAddr,
+    port: u16,
+    nat: Nat,
+    signalled_from: IpAddr,
+    media: Option<MediaFacts>,
+) -> SideConfig {
     let endpoint = media.and_then(|(endpoint, ..)| endpoint);
     let direction = media.map(|(_, direction, ..)| direction);
     // Latch only if the SDP and signalling addresses differ, and only to the signalling address (I-37).
@@ -317,12 +330,12 @@ fn side_config(ours: IpAddr, port: u16, nat: Nat, flow: &Flow, media: Option<Med
         Nat::Always => Some(signalled_from),
         Nat::Auto => differs.then_some(signalled_from),
     };
-    let named = endpoint.map(|endpoint| endpoint.rtp);
+
     SideConfig {
         local: SocketAddr::new(ours, port),
         remote: endpoint.map(|endpoint| RelayRemote { rtp: endpoint.rtp, rtcp: endpoint.rtcp }),
         latch,
-        learned: named.and_then(|named| latch::presumed(nat, flow, named)),
+        learned: None,
         sends: direction.is_some_and(sdp::Direction::sends),
         receives: direction.is_none_or(sdp::Direction::receives),
         keys: None,

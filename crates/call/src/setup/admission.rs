@@ -174,7 +174,7 @@ fn examine(
             .map_err(|it| reject::policy(&it))?;
     }
     if !plan.emergency {
-        resources.gate().limit_paid_legs(&arrival.party, &mut plan.targets);
+        resources.gate().limit_paid_legs(arrival.party.trunk(), &mut plan.targets);
     }
     let signed = signature::planned(context, &arrival.party, message, (&plan, &caller), wall);
     facts.warnings.extend_from_slice(&arrival.findings.remarks);

@@ -5,22 +5,23 @@ use std::str;
 use sip::{Contact, Message, NameAddr, Uri, decode};
 use trunk::{Host, Offered, Transport, Word as _, is_hidden};
 
-/// The Contacts that can be called at all.
-pub(crate) fn offered(response: &Message<'_>) -> Vec<Offered> {
+/// The Contacts that can be called at all. `is_proxied`: requests to them go through an outbound proxy.
+pub(crate) fn offered(response: &Message<'_>, is_proxied: bool) -> Vec<Offered> {
     let contacts = response.contacts().take(CONTACTS_MAX).filter_map(|contact| match contact.ok()? {
-        Contact::Address(address) => read(&address),
+        Contact::Address(address) => read(&address, is_proxied),
         Contact::All => None,
     });
     contacts.collect()
 }
 
-fn read(contact: &NameAddr<'_>) -> Option<Offered> {
+fn read(contact: &NameAddr<'_>, is_proxied: bool) -> Option<Offered> {
     let uri = contact.parse_uri().ok().filter(|uri| uri.is_sip())?;
-    let host = str::from_utf8(uri.host).ok()?;
+
     // `maddr` overrides the host as the destination (RFC 3261 §19.1.1, RFC 3263 §4).
     let maddr = uri.param(b"maddr").map(decode);
     let destination = str::from_utf8(maddr.as_deref().unwrap_or(uri.host)).ok()?;
-    Host::parse(host)?;
+    // A proxy may ignore `maddr`, and must still send the request to the host that is judged.
+    let host = if is_proxied { destination } else { str::from_utf8(uri.host).ok()? };
     let secure = uri.scheme == sip::Scheme::Sips;
     let transport = match uri.param(b"transport") {
         Some(word) => Transport::from_word(&str::from_utf8(word).ok()?.to_ascii_lowercase())?,
@@ -38,15 +39,12 @@ fn read(contact: &NameAddr<'_>) -> Option<Offered> {
         text.push_str(&format!(":{port}"));
     }
     // No Request-URI has header fields, or a method (RFC 3261 §19.1.1).
-    let mut has_maddr = false;
+    let mut keeps_maddr = maddr.is_some() && !is_proxied;
     for param in str::from_utf8(uri.params).ok()?.split(';').skip(1) {
         let name = decode(param.split('=').next().unwrap_or_default().as_bytes());
-        // A proxy might use another `maddr` than the one that is judged.
-        if name.eq_ignore_ascii_case(b"maddr") && (maddr.is_none() || std::mem::replace(&mut has_maddr, true))
-        {
-            return None;
-        }
-        if !name.eq_ignore_ascii_case(b"method") {
+        // Only the first `maddr` is judged.
+        let is_dropped = name.eq_ignore_ascii_case(b"maddr") && !std::mem::take(&mut keeps_maddr);
+        if !is_dropped && !name.eq_ignore_ascii_case(b"method") {
             text.push(';');
             text.push_str(param);
         }
@@ -57,6 +55,7 @@ fn read(contact: &NameAddr<'_>) -> Option<Offered> {
         uri: text,
         user: user.to_owned(),
         host: Host::parse(destination)?,
+        uri_host: Host::parse(host)?,
         port: uri.port,
         transport,
         q: preference(contact),
@@ -122,12 +121,26 @@ mod tests {
     use super::*;
 
     fn contacts(lines: &str) -> Vec<Offered> {
+        contacts_through(lines, false)
+    }
+
+    #[test]
+    fn the_request_uri_names_no_other_destination_than_the_judged_one() {
+        let line = "Contact: <sip:1@192.0.2.9;maddr=192.0.2.1;maddr=192.0.2.2>\r\n";
+        assert_eq!(contacts(line)[0].uri, "sip:1@192.0.2.9;maddr=192.0.2.1");
+        assert_eq!(contacts_through(line, true)[0].uri, "sip:1@192.0.2.1");
+    }
+
+    fn contacts_through(lines: &str, is_proxied: bool) -> Vec<Offered> {
         let text = format!(
             "SIP/2.0 302 Moved Temporarily\r\nVia: SIP/2.0/UDP 192.0.2.1;branch=z9hG4bK1\r\n\
              From: <sip:a@192.0.2.1>;tag=1\r\nTo: <sip:b@192.0.2.2>;tag=2\r\nCall-ID: 1\r\nCSeq: 1 INVITE\r\n\
              {lines}Content-Length: 0\r\n\r\n"
         );
-        offered(&sip::OwnedMessage::parse(text.into_bytes().into(), Framing::Datagram).unwrap().view())
+        offered(
+            &sip::OwnedMessage::parse(text.into_bytes().into(), Framing::Datagram).unwrap().view(),
+            is_proxied,
+        )
     }
 
     #[test]
@@ -197,7 +210,6 @@ mod tests {
         for line in [
             "Contact: *\r\n",
             "Contact: <tel:+31201234567>\r\n",
-            "Contact: <sip:1@192.0.2.9;maddr=10.0.0.1;maddr=10.0.0.2>\r\n",
             "Contact: <sip:1@192.0.2.9;maddr=>\r\n",
             "Contact: <sip:1@192.0.2.9;transport=sctp>\r\n",
             "Contact: <sip:1@999.1.1.1>\r\n",

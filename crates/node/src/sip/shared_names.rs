@@ -1,7 +1,7 @@
 //! Tells the other nodes which names this one has resolved. Each resolves them too, so that it has stale records if it takes
 //! over calls while DNS fails.
 //!
-//! A frame is `NAMES (kind(1) length(1) name)*`. Nothing is committed: a frame that is lost is repeated with a later answer.
+//! A frame is `NAMES (kind(1) length(1) name)*`. Nothing is committed: a frame that is lost is repeated after a later look-up.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -26,9 +26,9 @@ impl SharedNames {
         SharedNames { site, shared: Mutex::default() }
     }
 
-    /// Sends the questions that were answered since the last call, and that no node has sent recently.
+    /// Sends the questions that were looked up since the last call, and that no node has sent recently.
     pub(crate) fn tend(&self) {
-        let mut questions = self.site.world.resolver.take_answered();
+        let mut questions = self.site.world.resolver.take_used();
         if questions.is_empty() {
             return;
         }

@@ -14,6 +14,7 @@ use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
+use hickory_resolver::system_conf::read_system_conf;
 use trunk::locate::{Naptr, RecordKind, Srv};
 use trunk::{Answer, Question, Records};
 
@@ -29,6 +30,8 @@ struct Servers {
     at: Vec<SocketAddr>,
     /// One for each server, created at the first query. A resolver for all would give up at the first error of any.
     resolvers: OnceLock<Vec<TokioResolver>>,
+    /// A name with fewer dots is a short one (resolv.conf(5)).
+    ndots: OnceLock<usize>,
 }
 
 /// The timeout of one round. All servers are queried at once, and there are two rounds.
@@ -43,7 +46,7 @@ const NEGATIVE_MAX: Duration = Duration::from_secs(10_800);
 impl SystemResolve {
     /// Uses these servers, or the system's if the list is empty.
     pub fn by(servers: Vec<SocketAddr>) -> SystemResolve {
-        SystemResolve(Arc::new(Servers { at: servers, resolvers: OnceLock::new() }))
+        SystemResolve(Arc::new(Servers { at: servers, ..Servers::default() }))
     }
 }
 
@@ -87,22 +90,23 @@ impl Servers {
         both(v4, v6)
     }
 
-    /// The addresses of a URL's host. If the servers have none, the system's resolver is asked, with its search list.
+    /// The addresses of a URL's host. The system's resolver, which has the search list, comes first for a short name, and else
+    /// if the servers have no address.
     async fn host(&self, name: &str) -> Answer {
-        let missing = match self.addresses(name).await {
-            Answer::Said(records, ttl) if !records.addresses.is_empty() => return Answer::Said(records, ttl),
-            Answer::Said(none, ttl) => Answer::Said(none, ttl.min(SYSTEM_TTL)),
-            // It would wait for the same servers, on a thread.
-            Answer::Failed if self.at.is_empty() => return Answer::Failed,
-            Answer::Failed => Answer::Failed,
-        };
-        match tokio::time::timeout(2 * ROUND_TIMEOUT, tokio::net::lookup_host((name, 0))).await {
-            Ok(Ok(found)) => {
-                let addresses = found.map(|address| address.ip()).collect();
-                Answer::Said(Records { addresses, ..Records::default() }, SYSTEM_TTL)
-            }
-            Ok(Err(_)) => missing,
-            Err(_) => Answer::Failed,
+        let has_address =
+            |answer: &Answer| matches!(answer, Answer::Said(records, _) if !records.addresses.is_empty());
+        let ndots = *self.ndots.get_or_init(|| read_system_conf().map_or(1, |(_, options)| options.ndots));
+        let is_short = name.matches('.').count() < ndots;
+        let first = if is_short { by_system(name).await } else { self.addresses(name).await };
+        if has_address(&first) {
+            return first;
+        }
+        let second = if is_short { self.addresses(name).await } else { by_system(name).await };
+        match (first, second) {
+            (_, second) if has_address(&second) => second,
+            // The one that has failed may know the name.
+            (Answer::Failed, _) | (_, Answer::Failed) => Answer::Failed,
+            _ => Answer::Said(Records::default(), SYSTEM_TTL),
         }
     }
 
@@ -110,13 +114,30 @@ impl Servers {
         if !self.at.is_empty() {
             return self.at.iter().map(server).collect();
         }
-        match hickory_resolver::system_conf::read_system_conf() {
+        match read_system_conf() {
             Ok((config, _)) => config.name_servers().to_vec(),
             Err(error) => {
                 tracing::warn!(%error, "the system's name servers can't be read, so no name resolves: set sip.dns");
                 Vec::new()
             }
         }
+    }
+}
+
+/// The addresses that getaddrinfo(3) finds.
+async fn by_system(name: &str) -> Answer {
+    match tokio::time::timeout(2 * ROUND_TIMEOUT, tokio::net::lookup_host((name, 0))).await {
+        Ok(Ok(found)) => {
+            let addresses = found.map(|address| address.ip()).collect();
+            Answer::Said(Records { addresses, ..Records::default() }, SYSTEM_TTL)
+        }
+        // The standard library has only the C library's text for EAI_AGAIN.
+        Ok(Err(error))
+            if !["Temporary failure", "Try again"].iter().any(|text| error.to_string().contains(text)) =>
+        {
+            Answer::Said(Records::default(), SYSTEM_TTL)
+        }
+        Ok(Err(_)) | Err(_) => Answer::Failed,
     }
 }
 

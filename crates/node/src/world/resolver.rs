@@ -29,8 +29,8 @@ struct State {
     names: Names,
     /// The queries in flight, with the look-ups that wait for each.
     queries: BTreeMap<Question, Vec<oneshot::Sender<Records>>>,
-    /// The questions that servers have answered since `take_answered`.
-    answered: BTreeSet<Question>,
+    /// The questions that were looked up since `take_used`.
+    used: BTreeSet<Question>,
 }
 
 impl Resolver {
@@ -52,6 +52,9 @@ impl Resolver {
     /// The records for a question. After `deadline`, stale ones are returned while the query goes on.
     pub(crate) fn look_up(&self, question: Question, deadline: Instant) -> BoxFuture<'static, Records> {
         let mut state = lock(&self.state);
+        if state.used.len() < USED_MAX && !state.used.contains(&question) {
+            state.used.insert(question.clone());
+        }
         let stale = match state.names.look(self.clock.now(), &question) {
             Cached::Usable(records) => return Box::pin(std::future::ready(records)),
             Cached::Expired(records) => Some((records, deadline)),
@@ -73,9 +76,9 @@ impl Resolver {
         self.servers.look_up(question)
     }
 
-    /// The questions that servers have answered since the last call.
-    pub(crate) fn take_answered(&self) -> BTreeSet<Question> {
-        std::mem::take(&mut lock(&self.state).answered)
+    /// The questions that were looked up since the last call.
+    pub(crate) fn take_used(&self) -> BTreeSet<Question> {
+        std::mem::take(&mut lock(&self.state).used)
     }
 
     async fn query(self, question: Question, stale: Option<(Records, Instant)>) {
@@ -92,9 +95,7 @@ impl Resolver {
             },
         };
         let mut state = lock(&self.state);
-        if answer != Answer::Failed && state.answered.len() < ANSWERED_MAX {
-            state.answered.insert(question.clone());
-        }
+
         let records = state.names.insert(self.clock.now(), &question, answer);
         reply(state.queries.remove(&question), &records);
     }
@@ -121,4 +122,4 @@ fn reply(waiting: Option<Vec<oneshot::Sender<Records>>>, records: &Records) {
 
 /// The client response timer of RFC 8767 §5. It is shorter than the suggested 1.8 s, since a look-up service has 2 s in all.
 const STALE_AFTER: Duration = Duration::from_secs(1);
-const ANSWERED_MAX: usize = 256;
+const USED_MAX: usize = 256;

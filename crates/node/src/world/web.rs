@@ -42,7 +42,7 @@ impl Web {
         authorities: &[u8],
         hosts: Vec<String>,
         tenant_networks: Vec<IpNet>,
-        names: &Arc<dyn Hosts>,
+        names: &super::Resolver,
     ) -> Web {
         let roots = parse_pem(authorities).filter_map(|item| match item {
             Ok(PemItem::Certificate(certificate)) => Some(certificate),
@@ -58,17 +58,14 @@ impl Web {
             .proxy(None)
             .user_agent("banyan")
             .build();
-        let agent = |reach| {
-            Agent::with_parts(
-                config.clone(),
-                DefaultConnector::default(),
-                Addresses { names: names.clone(), reach },
-            )
+        let agent = |names, reach| {
+            Agent::with_parts(config.clone(), DefaultConnector::default(), Addresses { names, reach })
         };
         Web {
-            ours: agent(Reach::Any),
-            public: agent(Reach::Public),
-            tenants: agent(Reach::Tenant(tenant_networks)),
+            ours: agent(names.clone(), Reach::Any),
+            // Callers choose these names, so they must not displace others.
+            public: agent(names.with_own_cache(), Reach::Public),
+            tenants: agent(names.clone(), Reach::Tenant(tenant_networks)),
             hosts,
             threads: Arc::new(Semaphore::new(THREADS_MAX)),
             lookups: Mutex::default(),
@@ -169,7 +166,7 @@ pub fn agent(authorities: &[u8], patience: Duration) -> ureq::Agent {
 
 /// Resolves hosts by the node's resolver, and rejects those that have an address out of reach.
 struct Addresses {
-    names: Arc<dyn Hosts>,
+    names: super::Resolver,
     reach: Reach,
 }
 

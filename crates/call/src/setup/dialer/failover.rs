@@ -246,7 +246,8 @@ impl Dialer {
             forwarded.targets.retain(|it| plan.targets.iter().skip(first).all(|known| known.uri != it.uri));
             Some(forwarded)
         };
-        let (offered, settings) = (offered(response), settings(resources, &target.party)?);
+        let settings = settings(resources, &target.party)?;
+        let offered = offered(response, settings.outbound.proxy.is_some());
         let contact =
             offered.first().map(|it| format!(" (Contact {})", trunk::clipped(&it.uri))).unwrap_or_default();
         let (dialled, has_rung) = (plan.called.as_str(), self.has_progressed);

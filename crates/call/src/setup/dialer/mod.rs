@@ -264,7 +264,11 @@ impl Dialer {
     pub fn propose(&mut self, cx: &mut Scope, mut attempt: Attempt) {
         assert!(self.is_calling(cx), "only a dialer that is calling makes an attempt");
         if !self.admit.emergency {
-            cx.resources().gate().limit_paid_legs(&self.admit.party, &mut attempt.onward);
+            // The legs of an order of the API are started by the trunk that pays for them.
+            let payer =
+                attempt.onward.iter().find_map(|target| Some(target.forwarded.as_ref()?.trunk.clone()));
+            let starter = if attempt.order.is_some() { payer.as_ref() } else { self.admit.party.trunk() };
+            cx.resources().gate().limit_paid_legs(starter, &mut attempt.onward);
         }
         self.onward = Some(attempt.admit(&self.admit));
         self.session_expires = attempt.session_expires;

@@ -1,7 +1,5 @@
 //! The checks of a target just before it is dialled, whichever list, redirect, look-up or order has led to it.
 
-use std::net::SocketAddr;
-
 use machine::museum::planted;
 use record::Admit;
 use smallvec::SmallVec;
@@ -53,12 +51,8 @@ fn check_owner(context: &Context, trunk: &Trunk, target: &Target, hop: Hop) -> R
     }
     // The provider's proxy sends the request on by its Request-URI.
     let is_proxied = trunk.outbound.proxy_of(target).is_some();
-    let behind_proxy = || {
-        let uri = sip::Uri::parse(target.uri.as_bytes()).ok()?;
-        let host =
-            trunk::Host::parse(str::from_utf8(&sip::decode(uri.param(b"maddr").unwrap_or(uri.host))).ok()?)?;
-        Some(SocketAddr::new(host.ip()?, uri.port.unwrap_or(hop.transport.default_port())))
-    };
+    let behind_proxy =
+        || sip::Uri::parse(target.uri.as_bytes()).ok()?.socket_address(hop.transport.default_port());
     let Some(at) = (if is_proxied { behind_proxy() } else { Some(hop.address) }) else { return Ok(()) };
     if is_trusted_redirect(target) {
         let networks = trunk.redirect.trusted.iter().filter_map(|it| match it {
