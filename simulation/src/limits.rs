@@ -19,10 +19,10 @@ pub struct Limits {
     pub gateway_per_minute: Option<u32>,
 }
 
-/// Gives a fifth of the worlds limits that their calls reach, and half of those with shards. Shards borrow only from large limits.
+/// Gives two worlds in five limits that their calls reach, and each world with shards.
 pub(crate) fn draw(plan: &mut Plan) {
     let mut rng = Rng::from_u64(plan.seed ^ SALT);
-    if rng.below(if plan.shard_size > 0 { 2 } else { 5 }) != 0 {
+    if rng.below(5) >= 2 && plan.shard_size == 0 {
         return;
     }
     let calls = plan.calls.len() as u64;

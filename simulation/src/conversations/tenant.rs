@@ -17,7 +17,7 @@ use super::parties::{Device, Devices, Hosts, Recorder, Registration};
 use super::resources::{CAP, PAYMENT};
 use super::script::Feature;
 use crate::agent::Message;
-use crate::invariants::paid_legs;
+
 use crate::plan;
 use crate::services::Health;
 
@@ -96,7 +96,8 @@ impl Tenant {
         }
         if let Some(limit) = self.shared.hosts.script.paid_legs {
             let is_full = |state: &cluster::State| {
-                paid_legs(state, &self.name()) + state.shards().lent(&Scope::PaidLegs(self.name())) >= limit
+                let scope = Scope::PaidLegs(self.name());
+                state.usage(&scope).concurrent + state.shards().lent(&scope) >= limit
             };
             if tick.members.alive().iter().any(|node| node.cluster().read(is_full)) {
                 self.shared.paid_legs_full = Some(tick.now);

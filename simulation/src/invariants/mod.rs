@@ -116,7 +116,7 @@ pub use minority::MuteMinority;
 pub use mute::MuteInShards;
 pub use offers::OneOffer;
 pub use paid::PaidFor;
-pub(crate) use paid_legs::paid_legs;
+
 pub use promises::{JudgedCalls, judge};
 pub use redirects::Redirected;
 pub use refusals::NoFalseRefusal;

@@ -14,7 +14,7 @@ use super::{Invariant, View};
 pub(super) struct PaidLegs;
 
 /// The number of legs to carriers that a trunk has started and pays for.
-pub(crate) fn paid_legs(state: &State, trunk: &Name) -> u32 {
+fn paid_legs(state: &State, trunk: &Name) -> u32 {
     let is_paid = |call: &LiveCall<'_>| match call {
         LiveCall::Summary(summary) => summary.callee.trunk().is_none(),
         LiveCall::Full(record) => {

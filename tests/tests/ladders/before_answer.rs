@@ -33,7 +33,12 @@ fn a_digit_reaches_a_menu_in_early_media_from_and_to_info() {
             menu.receives("INFO").with("Signal=1").responds(200);
             menu.receives("INFO").with("Signal=4").responds(200);
         } else {
-            let mut events: Vec<u8> = menu.packets().iter().map(|packet| packet.payload[0]).collect();
+            let mut events: Vec<u8> = menu
+                .packets()
+                .iter()
+                .filter(|packet| packet.format == 101)
+                .map(|packet| packet.payload[0])
+                .collect();
             events.dedup();
             assert_eq!(events, [1, 4]);
         }

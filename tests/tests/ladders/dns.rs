@@ -31,16 +31,14 @@ fn fr30_a_name_is_resolved_again_after_its_ttl_and_kept_while_dns_is_down() {
 fn only_the_first_call_waits_for_silent_name_servers_and_a_successor_has_the_answers() {
     let ladder = cluster(1);
     let dns = ladder.outside();
-    let [pbx, carrier] = ["192.0.2.1", "198.51.100.31"].map(|at| ladder.udp(at));
-    dns.srv("_sip._udp.carrier.example.com", (10, 0), "a.example.com", 5060);
-    dns.host("a.example.com", "198.51.100.31");
-    ladder.set(
-        "gateway first",
-        "targets = ['sip:carrier.example.com']\nnetworks = ['198.51.100.31']\nprobe.interval = '0s'",
-    );
+    let [pbx, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
+    dns.srv("_sip._udp.pbx.example.com", (10, 0), "a.example.com", 5060);
+    dns.host("a.example.com", "192.0.2.1");
+    ladder.set("trunk pbx", "delivery.targets = ['srv:pbx.example.com']\nprobe.interval = '0s'");
+    ladder.add(&format!("[[number]]\ne164 = '{NUMBER}'\ntrunk = 'pbx'"));
     let wait_ms = || {
-        let (began, caller) = (ladder.elapsed(), pbx.calls(NUMBER));
-        let callee = carrier.is_called();
+        let (began, caller) = (ladder.elapsed(), carrier.calls(NUMBER));
+        let callee = pbx.is_called();
         let waited = ladder.elapsed() - began;
         caller.hangs_up_on(callee.answers(caller));
         ladder.wait(Duration::from_secs(6));
@@ -72,7 +70,7 @@ fn credentials_go_to_the_host_that_asked_whatever_dns_says_by_then() {
     let callee = old.is_called().responds(100);
     rotate();
     callee.response(401).with(CHALLENGE).send();
-    old.is_called().with("nonce=\"at-old\"");
+    callee.receives("INVITE").with("nonce=\"at-old\"");
     // The successor has no response either, and sends that INVITE again.
     ladder.take_over();
     new.is_not_called();

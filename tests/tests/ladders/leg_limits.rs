@@ -24,8 +24,9 @@ fn a_gateways_excess_goes_to_the_next_carrier_also_after_a_takeover() {
     let [pbx, first, second] = parties(&ladder);
     // Credentials are no further call.
     let caller = pbx.calls(NUMBER);
-    first.is_called().response(401).with("WWW-Authenticate: Digest realm=\"c\", nonce=\"n\"").send();
-    caller.hangs_up_on(first.answers(caller));
+    let callee =
+        first.is_called().response(401).with("WWW-Authenticate: Digest realm=\"c\", nonce=\"n\"").send();
+    caller.hangs_up_on(callee.receives("INVITE").answers(caller));
     let caller = pbx.calls(NUMBER);
     caller.hangs_up_on(first.answers(caller));
     ladder.take_over();

@@ -67,7 +67,7 @@ fn a_silent_contact_is_skipped_until_it_responds_unless_it_is_the_last_target() 
     let wait_ms = |callee: Peer<'_>| {
         let began = ladder.elapsed();
         let caller = redirected([pbx, server], "<sip:1@203.0.113.1>, <sip:1@203.0.113.2>;q=0.5");
-        let leg = callee.is_called();
+        let leg = callee.within(10).is_called();
         let waited = ladder.elapsed() - began;
         caller.hangs_up_on(leg.answers(caller));
         waited.as_millis()

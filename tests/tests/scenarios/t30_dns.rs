@@ -184,11 +184,11 @@ fn a_carrier_and_a_bot_are_reached_while_one_name_server_refuses_and_after_both_
     ));
     for round in 1..=2 {
         call(&node, 1, "+4931234567");
-        let mut caller = Sipp::caller(node.dir(), "uac", peer(&node, CALLER), node.sip(), Transport::Udp)
+        let caller = Sipp::caller(node.dir(), "uac", peer(&node, CALLER), node.sip(), Transport::Udp)
             .load(1, 1, Duration::from_secs(60), "+31201110000")
             .start();
         wait::until("the bot has the call", || bot.starts().len() == round);
-        caller.stop();
+        drop(caller);
         working.stop();
         std::thread::sleep(TTL);
     }

@@ -6,7 +6,7 @@ use machine::museum::planted;
 use record::{CallRecord, Change, Flow, Progress, Side};
 use sip::{Message, Name, OwnedMessage};
 
-use crate::base::io::Event;
+use crate::base::io::{Event, RelayChange};
 use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::Dialogs;
 use crate::dialogs::early_dialogs::EarlyDialogs;
@@ -184,10 +184,21 @@ impl Ringing<'_> {
 
     /// Passes on the digit in a side's INFO: through the relay if the far side uses another DTMF mode, else by INFO.
     pub fn receive_digit(&mut self, side: Side, fork: usize, request: &Message<'_>) {
-        if let Some(press) = self.media.convert_info(self.cx, side, request) {
-            self.cx.relay(press);
-        } else if let Some((digit, ms)) = digit_in(request) {
-            self.send_digit(side.other(), Some(fork), digit, ms);
+        let Some((digit, ms)) = digit_in(request) else { return };
+        match self.media.convert_info(self.cx, side, request) {
+            // A conversion needs the sender's RTP, which many peers don't send before the answer.
+            Some(RelayChange::Press(stream, ..)) if is_decodable(&self.media.callee_says(fork)) => {
+                if self.media.describe_audio() {
+                    self.dialer.relay_early(
+                        self.cx,
+                        self.media,
+                        self.flow(Side::Egress).map(|flow| (fork, flow)),
+                    );
+                }
+                self.cx.relay(RelayChange::SendDigit(stream, side.other(), digit, ms));
+            }
+            Some(press) => self.cx.relay(press),
+            None => self.send_digit(side.other(), Some(fork), digit, ms),
         }
     }
 
@@ -247,6 +258,15 @@ impl Ringing<'_> {
 /// The number of an 18x that its callee wants acknowledged (RFC 3262 §3).
 pub(crate) fn callee_rseq(response: &Message<'_>) -> Option<u32> {
     response.rseq().ok().flatten().filter(|_| response.has_token(Name::Require, b"100rel"))
+}
+
+/// Whether the relay can generate packets for the audio of an SDP.
+fn is_decodable(sdp: &[u8]) -> bool {
+    let Ok(session) = sdp::Session::parse(sdp) else { return false };
+    session
+        .audio()
+        .and_then(sdp::Media::codec)
+        .is_some_and(|codec| env::AudioCodec::from_name(codec.name).is_some())
 }
 
 /// The draw that makes our first RSeq equal to the callee's.

@@ -262,7 +262,8 @@ pub(super) fn expected_progress(conversation: &Conversation, cx: &Context<'_>) -
         .and_then(|transfer| transfer.route.as_ref())
         .or(conversation.route.as_ref())?;
     let (stage, since) = route.stage();
-    let is_channel_taken = cx.channel_taken.is_some_and(|at| cx.now.since(at) < Duration::from_secs(1));
+    let is_channel_taken =
+        cx.channel_taken.max(cx.paid_legs_full).is_some_and(|at| cx.now.since(at) < Duration::from_secs(1));
     // A customer that holds hears nothing, and a stream that hangs is given up after its third ping.
     let is_suspended =
         conversation.customer().is_some_and(|customer| conversation.legs[customer].phone.is_holding)
