@@ -47,7 +47,7 @@ events! {
     ForwardRefused "forward-refused" "A number among the targets was skipped, as when its trunk is suspended or the number is blocked."
     RedirectAfterRinging "redirect-after-ringing" "A redirect was not followed, because the callee had rung."
     RedirectHops "redirect-hops" "A redirect was not followed, because too many came in a row."
-    RedirectUntrusted "redirect-untrusted" "A redirect was not followed, because its Contact is not in `redirect.trusted`."
+    RedirectUntrusted "redirect-untrusted" "A redirect was not followed, because its Contact is not in `redirect.trusted`, or is in `redirect.deny`."
     RedirectUnauthorized "redirect-unauthorized" "A redirect was not followed, because the trunk may not forward the call there."
     RedirectLoop "redirect-loop" "A redirect was not followed, because its Contact had been called."
     RedirectHeaderDropped "redirect-header-dropped:NAME" "A header field inside a redirect's Contact was [not passed on](../connect/redirect-server.md#header-fields)."

@@ -12,7 +12,7 @@ use crate::routing::Draws;
 use crate::target::{Host, SipTarget, TargetSpec};
 
 /// The type of a DNS query.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum RecordKind {
     /// Which transports a domain prefers.
     Naptr,
@@ -25,7 +25,7 @@ pub enum RecordKind {
 }
 
 /// A DNS query.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct Question {
     /// The queried name.
     pub name: String,
@@ -34,7 +34,7 @@ pub struct Question {
 }
 
 /// A DNS response: records of one type, or none.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Records {
     /// To [`RecordKind::Naptr`].
     pub naptr: Vec<Naptr>,
@@ -45,7 +45,7 @@ pub struct Records {
 }
 
 /// A NAPTR record (RFC 3403 §4.1), as far as SIP and ENUM use it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Naptr {
     /// Lower first; a higher one counts only where no lower one can be used.
     pub order: u16,
@@ -62,7 +62,7 @@ pub struct Naptr {
 }
 
 /// An SRV record.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct Srv {
     /// Lower first.
     pub priority: u16,

@@ -95,6 +95,14 @@ impl Names {
         records
     }
 
+    /// Caches records that have expired.
+    pub fn insert_stale(&mut self, now: Instant, question: &Question, records: Records) {
+        let failed_at = self.known.get(question).and_then(|known| known.failed_at);
+        self.make_room(question);
+        self.known
+            .insert(question.clone(), Known { records: Some(records), until: now, used_at: now, failed_at });
+    }
+
     fn make_room(&mut self, for_one: &Question) {
         if self.known.len() < NAMES_MAX || self.known.contains_key(for_one) {
             return;

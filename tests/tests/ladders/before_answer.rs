@@ -65,5 +65,12 @@ fn the_first_reliable_response_to_an_invite_without_an_offer_has_one() {
     let callee = carrier.is_called().responds(180);
     caller.receives_nothing(2);
     callee.response(183).audio("8").send();
-    caller.receives(183).with("RSeq: ").with("m=audio");
+    let progress = caller.receives(183).with("m=audio").last();
+    let rack = format!("RAck: {} 1 INVITE", progress.header("RSeq"));
+    caller.request("PRACK").with(&rack).audio("8").send().receives(200);
+
+    // The carrier's 183 was unreliable, so it offers in its 200, and gets that answer in the ACK.
+    callee.response(200).audio("8").send();
+    caller.receives(200).request("ACK").body("").send();
+    callee.receives("ACK").talks_with(caller);
 }

@@ -82,6 +82,16 @@ fn a_silent_contact_is_skipped_until_it_responds_unless_it_is_the_last_target() 
     ladder.set("gateway second", "prefixes = ['+44']");
     let caller = redirected([pbx, server], "<sip:1@203.0.113.1>");
     caller.hangs_up_on(recovered.answers(caller));
-    ladder.wait(Duration::from_secs(6));
     assert!(wait_ms(recovered) < 500);
+}
+
+#[test]
+fn a_silent_contact_is_called_again_once_it_responds_to_options() {
+    let ladder = redirecting("max_hops = 1");
+    let [pbx, server, live] = ["192.0.2.1", "198.51.100.1", "203.0.113.2"].map(|at| ladder.udp(at));
+    let call = || redirected([pbx, server], "<sip:1@203.0.113.1>, <sip:1@203.0.113.2>;q=0.5");
+    live.within(10).answers(call());
+    let recovered = ladder.udp("203.0.113.1");
+    ladder.wait(Duration::from_secs(6));
+    recovered.answers(call());
 }

@@ -6,11 +6,22 @@ use std::process::Command;
 use std::time::Duration;
 
 use tests::node::Node;
+use rustix::process::Signal;
 use tests::process::Process;
 use tests::record::Record;
 use tests::resources::caller;
 use tests::sipp::{Sipp, Transport};
 use tests::{source, wait};
+
+/// It ends its children on SIGTERM; killed, it would leave them.
+struct Kamailio(Process);
+
+impl Drop for Kamailio {
+    fn drop(&mut self) {
+        self.0.signal(Signal::TERM);
+        self.0.wait();
+    }
+}
 
 /// The page's block in a language, with the addresses of this test.
 fn block(node: &Node, language: &str) -> String {
@@ -49,7 +60,7 @@ fn the_guide_balances_two_pbxs_and_skips_a_dead_one() {
         .args(["-DD", "-m", "64", "-M", "8", "-f", "redirect.cfg", "-Y"])
         .arg(node.dir())
         .current_dir(node.dir());
-    let _server = Process::start(&mut command, &node.dir().join("kamailio.log")).unwrap();
+    let _server = Kamailio(Process::start(&mut command, &node.dir().join("kamailio.log")).unwrap());
     wait::until("the server has its port", || wait::is_bound(at(60)));
     let [mut first, _second] =
         [61, 62].map(|host| Sipp::callee(node.dir(), "uas", at(host), Transport::Udp).start());

@@ -262,6 +262,8 @@ pub enum Event {
         /// Whether its party may be sent OPTIONS.
         is_probed: bool,
     },
+    /// Such a host has responded to an INVITE after all.
+    ContactResponded(Hop),
     /// A registered peer whose connection is lost has sent a request on another.
     Reconnected {
         /// The source of its lost connection.

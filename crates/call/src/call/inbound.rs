@@ -352,7 +352,10 @@ impl Call {
         // If the callee has received a local answer already, the caller's only updates the relay.
         let is_owed = dialogs.owes_ack() && cx.is_answered();
         let is_wanted = is_owed || (!answer.is_empty() && media.theirs(Side::Ingress).is_empty());
-        let answer = is_wanted.then(|| Bytes::copy_from_slice(&answer));
+        // The caller may have answered in a PRACK.
+        let answer = is_wanted.then(|| {
+            if answer.is_empty() { media.theirs(Side::Ingress) } else { Bytes::copy_from_slice(&answer) }
+        });
         if let Some(answer) = &answer {
             media.received(Side::Ingress, answer);
             // Otherwise the callee's codec is known only when its ACK is written.

@@ -131,6 +131,12 @@ impl Call {
     }
 
     fn attempt_answered(&mut self, status: u16, message: OwnedMessage, flow: Flow) {
+        let host = trunk::Hop { transport: flow.transport, address: flow.remote };
+        if self.dialer.as_ref().is_some_and(|dialer| dialer.is_at_contact())
+            && self.cx.context().bindings.is_silent(host)
+        {
+            self.cx.report(Event::ContactResponded(host));
+        }
         match status {
             100 => {}
             101..200 => {

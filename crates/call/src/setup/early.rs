@@ -93,7 +93,11 @@ impl Ringing<'_> {
         let (status, theirs) = (message.view().status().unwrap_or(180), callee_rseq(&message.view()));
         let caller =
             self.dialogs.early().get(Side::Ingress, fork).filter(|_| self.prack() == Prack::Required);
-        let rseq = caller.map(|it| it.upcoming_rseq(chance_of(theirs))).or(theirs);
+        let rseq = if self.lacks_offer(fork, &message.view()) {
+            None
+        } else {
+            caller.map(|dialog| dialog.upcoming_rseq(chance_of(theirs))).or(theirs)
+        };
         self.media.change_session(fork, |session| session.rseq = rseq);
         self.propose_session(fork, status, Waiting::Progress(Box::new((attempt, fork, message, flow))));
     }
@@ -121,6 +125,14 @@ impl Ringing<'_> {
             // The callee sent it unreliably; only the caller's leg needs PRACK.
             None => {}
             Some(_) if planted("prack-left-to-the-caller") && !can => {}
+            // The caller has answered this offer already, when it came in an unreliable 18x.
+            Some(_)
+                if self.media.invited().is_empty()
+                    && !self.media.caller_says(fork).is_empty()
+                    && self.dialogs.early().get(Side::Egress, fork).is_some_and(Dialog::owes_answer) =>
+            {
+                self.answer_callee(fork, &self.media.caller_says(fork))
+            }
             Some(_) if !self.dialogs.wants_answer_by_prack(self.media, fork) => {
                 self.dialogs.send_prack(self.cx, fork, flow, &[])
             }

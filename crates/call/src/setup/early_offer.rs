@@ -30,8 +30,8 @@ impl Ringing<'_> {
             self.media
                 .change_session(fork, |session| (session.caller, session.renewed) = (body.clone(), true));
             self.commit(index, fork, Step::Answering(body), Bytes::new());
-        } else if meaning == Meaning::Answer && self.media.invited().is_empty() && !self.media.asks_offer() {
-            // The callee has answered an offer of ours, so the caller's answer is for the relay alone.
+        } else if meaning == Meaning::Answer && self.media.invited().is_empty() {
+            // The callee has answered an offer of ours, or has sent its own unreliably and gets this answer in its ACK.
             self.media
                 .change_session(fork, |session| (session.caller, session.renewed) = (body.clone(), true));
             self.dialer.relay_early(self.cx, self.media, self.flow(Side::Egress).map(|flow| (fork, flow)));

@@ -209,7 +209,7 @@ fn ps15_embedded_header_fields_are_honoured_or_dropped() {
         });
         let first = invited(&mut w);
         w.receive(CALLEE, &moved(&first, "<sip:1@198.51.100.9?Subject=sales&Route=%3Csip:evil%3E>"));
-        w.commit();
+        w.commit_all();
         w.expect(CALLEE, "ACK");
         let again = w.expect(PBX, "INVITE sip:1@198.51.100.9 SIP/2.0");
         let subjects: Vec<_> = again

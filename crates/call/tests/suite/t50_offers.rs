@@ -159,11 +159,9 @@ fn a_copy_of_an_offer_waits_until_its_answer_is_recorded() {
     w.expect_silence();
 }
 
-/// RFC 3262 §3: no second reliable 18x before the PRACK of the first. An 18x with an offer cannot be sent unreliably
-/// instead, since the offer would go unanswered. A new owner does not know of that PRACK: it waits for the callee's
-/// next retransmission, and continues with the next RSeq.
+/// RFC 3262 §5: the callee's reliable 180 lacks the offer, so the caller's first reliable response is the 183 that has it.
 #[test]
-fn an_offer_in_a_second_18x_waits_for_the_prack_of_the_first() {
+fn an_offer_in_a_second_18x_is_in_the_callers_first_reliable_response() {
     for dies in [false, true] {
         let (mut w, asked) = calling("", "Supported: 100rel\r\n");
         let first = RELIABLE.replace("RSeq: 9", "RSeq: 8");
@@ -171,30 +169,16 @@ fn an_offer_in_a_second_18x_waits_for_the_prack_of_the_first() {
         w.commit_all();
         let rung = w.expect(CALLEE, "PRACK");
         w.receive(CALLEE, &response(&rung, "200 OK", "", "", ""));
-        let ringing = w.expect(CALLER, "SIP/2.0 180");
-        assert_eq!(ringing.get("RSeq"), "8");
-        let mut number = 2;
+        assert_eq!(w.expect(CALLER, "SIP/2.0 180").get("RSeq"), "");
         if dies {
-            w.receive(CALLER, &prack(&ringing, number, ""));
-            number += 1;
             w.take_over();
             settled(&mut w);
         }
-        let offer = response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER);
-        w.receive(CALLEE, &offer);
+        w.receive(CALLEE, &response(&asked, "183 Session Progress", "b1", RELIABLE, ANSWER));
         w.commit_all();
-        w.expect_silence();
-        if dies {
-            w.receive(CALLEE, &offer);
-        } else {
-            w.receive(CALLER, &prack(&ringing, number, ""));
-            number += 1;
-            w.expect(CALLER, "SIP/2.0 200");
-            w.commit_all();
-        }
         let early = w.expect(CALLER, "SIP/2.0 183");
         assert_eq!(early.get("RSeq"), "9");
-        w.receive(CALLER, &prack(&early, number, OFFER));
+        w.receive(CALLER, &prack(&early, 2, OFFER));
         w.commit_all();
         assert!(w.expect(CALLEE, "PRACK").body().contains("m=audio 20000 RTP/AVP 8 0\r\n"));
     }

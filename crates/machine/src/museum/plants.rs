@@ -80,11 +80,9 @@ pub static PLANTS: &[Plant] = &[
     ),
     plant("limit-passed-by-one", "one call more than the limit is admitted", "I-1"),
     plant("limit-reached-too-early", "the last slot is never given", "I-2").within("--busy"),
-    plant("paid-legs-unlimited", "legs to carriers take no slot of `limits.paid_legs`", "I-1")
-        .within("--busy"),
-    plant("second-too-short", "`limits.per_second` counts a tenth of a second", "I-1").within("--busy"),
-    plant("gateway-rate-ignored", "a gateway's rate limits refuse nothing", "futel/asteriskserver#212")
-        .within("--busy"),
+    plant("paid-legs-unlimited", "legs to carriers take no slot of `limits.paid_legs`", "I-1"),
+    plant("second-too-short", "`limits.per_second` counts a tenth of a second", "I-1"),
+    plant("gateway-rate-ignored", "a gateway's rate limits refuse nothing", "futel/asteriskserver#212"),
     plant("lowered-limit-drops-calls", "a limit lowered below its use ends calls", "I-6"),
     plant("call-counted-twice", "a call counts twice in its trunk's rate windows", "OpenSIPS/opensips#2900"),
     plant(

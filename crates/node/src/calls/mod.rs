@@ -239,6 +239,7 @@ impl Calls {
             }
             Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
             Event::ContactSilent { host, is_probed } => self.common.silent_contacts.insert(host, is_probed),
+            Event::ContactResponded(host) => self.common.silent_contacts.remove(host),
             Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
             Event::Rests(host, seconds) => {
                 self.common.resting.note(host, Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX));
@@ -448,6 +449,9 @@ fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         }
         Event::ContactSilent { host, .. } => {
             tracing::warn!(call = %id, host = %host.address, "a redirect's Contact does not respond, and calls will skip it");
+        }
+        Event::ContactResponded(host) => {
+            tracing::info!(call = %id, host = %host.address, "a redirect's Contact responds again")
         }
         Event::Reconnected { from, to } => {
             tracing::debug!(call = %id, %from, to = %to.remote, "a registered peer has another connection");

@@ -96,7 +96,9 @@ impl Site {
         }
         let offset_ms = self.clock_offset_ms();
         let mut problems = Vec::new();
-        if offset_ms.unsigned_abs() > time::AGREEMENT_MS {
+        if offset_ms.unsigned_abs() > time::AGREEMENT_MS
+            && !lock(&self.time).may_be_delay(self.now(), offset_ms)
+        {
             let seconds = (offset_ms.unsigned_abs() + 500) / 1_000;
             let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
             let message = format!(

@@ -45,6 +45,8 @@ pub(crate) struct Survey {
 pub(crate) struct Timekeeper {
     /// The time of the majority, and when it was read.
     majority: Option<(WallTime, Instant)>,
+    /// When it was first read.
+    first_read_at: Option<Instant>,
     /// Whether a majority of the members agreed on that time.
     is_agreed: bool,
     is_alone: bool,
@@ -66,6 +68,12 @@ impl Timekeeper {
             Some(majority) if majority.0.abs_diff(own.0) > AGREEMENT_MS => majority,
             _ => own,
         }
+    }
+
+    /// Whether this lead over the majority may come from delayed reports in the first reading, which later ones correct.
+    pub(super) fn may_be_delay(&self, now: Instant, lead_ms: i64) -> bool {
+        (1..=DELAY_MS_MAX).contains(&lead_ms)
+            && self.first_read_at.is_some_and(|at| now.since(at) < 3 * STEP_AFTER)
     }
 
     /// The time of the majority, if there are other nodes and it was ever known.
@@ -149,6 +157,7 @@ impl Timekeeper {
             }
         }
         self.differs_since = None;
+        self.first_read_at.get_or_insert(now);
         self.majority = Some((wall, now));
         self.is_agreed = is_agreed;
     }
@@ -211,6 +220,8 @@ pub(crate) const AGREEMENT_MS: u64 = 2_000;
 const REPORTS_WITHIN: Duration = Duration::from_millis(1_500);
 /// The time for which the majority must show another time before calendar time steps.
 const STEP_AFTER: Duration = Duration::from_secs(2);
+/// The longest that a report waits on a link.
+const DELAY_MS_MAX: i64 = 30_000;
 /// The error of the replicated calendar at which the leader corrects it.
 const DRIFT_MS_MAX: u64 = 1_000;
 

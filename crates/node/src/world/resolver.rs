@@ -1,7 +1,7 @@
 //! The node's one resolver, for SIP, bots and look-ups: a cache, one query at a time for each question, and stale records
 //! while name servers fail (RFC 8767).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -29,8 +29,16 @@ struct State {
     names: Names,
     /// The queries in flight, with the look-ups that wait for each.
     queries: BTreeMap<Question, Vec<oneshot::Sender<Records>>>,
-    /// The questions that were looked up since `take_used`.
-    used: BTreeSet<Question>,
+    /// The answers that were used since `take_used`.
+    used: BTreeMap<Question, Records>,
+}
+
+impl State {
+    fn note_use(&mut self, question: &Question, records: &Records) {
+        if self.used.len() < USED_MAX && !self.used.contains_key(question) {
+            self.used.insert(question.clone(), records.clone());
+        }
+    }
 }
 
 impl Resolver {
@@ -52,11 +60,14 @@ impl Resolver {
     /// The records for a question. After `deadline`, stale ones are returned while the query goes on.
     pub(crate) fn look_up(&self, question: Question, deadline: Instant) -> BoxFuture<'static, Records> {
         let mut state = lock(&self.state);
-        if state.used.len() < USED_MAX && !state.used.contains(&question) {
-            state.used.insert(question.clone());
-        }
         let stale = match state.names.look(self.clock.now(), &question) {
-            Cached::Usable(records) => return Box::pin(std::future::ready(records)),
+            Cached::Usable(records) => {
+                // Without records, it may be that no server has ever answered.
+                if records != Records::default() {
+                    state.note_use(&question, &records);
+                }
+                return Box::pin(std::future::ready(records));
+            }
             Cached::Expired(records) => Some((records, deadline)),
             Cached::Failing(records) => Some((records, self.clock.now())),
             Cached::Unknown => None,
@@ -76,9 +87,17 @@ impl Resolver {
         self.servers.look_up(question)
     }
 
-    /// The questions that were looked up since the last call.
-    pub(crate) fn take_used(&self) -> BTreeSet<Question> {
+    /// The answers that were used since the last call.
+    pub(crate) fn take_used(&self) -> BTreeMap<Question, Records> {
         std::mem::take(&mut lock(&self.state).used)
+    }
+
+    /// Keeps another node's answer for the case that the servers fail, unless this node has a current one.
+    pub(crate) fn keep_stale(&self, question: &Question, records: Records) {
+        let (now, mut state) = (self.clock.now(), lock(&self.state));
+        if !matches!(state.names.look(now, question), Cached::Usable(known) if known != Records::default()) {
+            state.names.insert_stale(now, question, records);
+        }
     }
 
     async fn query(self, question: Question, stale: Option<(Records, Instant)>) {
@@ -96,6 +115,9 @@ impl Resolver {
         };
         let mut state = lock(&self.state);
 
+        if let Answer::Said(records, _) = &answer {
+            state.note_use(&question, records);
+        }
         let records = state.names.insert(self.clock.now(), &question, answer);
         reply(state.queries.remove(&question), &records);
     }

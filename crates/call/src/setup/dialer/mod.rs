@@ -428,9 +428,14 @@ impl Dialer {
         mut hops: SmallVec<[Hop; 1]>,
         hosts: HostFailover,
     ) -> Option<Dialled> {
+        let was_found = !hops.is_empty();
         let barred = screening::screen_hosts(cx.context(), self.target()?, &mut hops);
         if let Some(barred) = barred {
             cx.note_with(CdrEvent::TargetRefused, barred.word());
+        }
+        let is_denied = was_found && hops.is_empty() && barred.is_none() && self.is_at_contact();
+        if is_denied {
+            cx.note(CdrEvent::RedirectUntrusted);
         }
         let context = cx.context();
         let leads_nowhere = hops.is_empty() && barred.is_none();
