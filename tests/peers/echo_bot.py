@@ -1,6 +1,6 @@
-"""A pipecat bot that sends back the audio that it receives, and prints each digit.
+"""A pipecat bot that sends back the audio that it receives, prints each digit, and hangs up at a 9.
 
-echo_bot.py ADDRESS PORT CERTIFICATE
+echo_bot.py ADDRESS PORT CERTIFICATE API_URL STREAM_KEY
 """
 
 import sys
@@ -8,6 +8,7 @@ import sys
 import uvicorn
 from fastapi import FastAPI, WebSocket
 from pipecat.frames.frames import (
+    EndWorkerFrame,
     Frame,
     InputAudioRawFrame,
     InputDTMFFrame,
@@ -24,6 +25,10 @@ from pipecat.transports.websocket.fastapi import (
 )
 from pipecat.workers.runner import WorkerRunner
 
+API_URL, STREAM_KEY = sys.argv[4:]
+# With an empty URL, pipecat would send its request to Twilio.
+assert API_URL.startswith("http://127.")
+
 app = FastAPI()
 
 
@@ -32,6 +37,8 @@ class Echo(FrameProcessor):
         await super().process_frame(frame, direction)
         if isinstance(frame, InputDTMFFrame):
             print("digit", frame.button.value, flush=True)
+            if frame.button.value == "9":
+                await self.push_frame(EndWorkerFrame(), FrameDirection.UPSTREAM)
         if isinstance(frame, InputAudioRawFrame):
             frame = OutputAudioRawFrame(frame.audio, frame.sample_rate, frame.num_channels)
         await self.push_frame(frame, direction)
@@ -42,16 +49,24 @@ async def bot(websocket: WebSocket) -> None:
     await websocket.accept()
     provider, call = await parse_telephony_websocket(websocket)
     print("call", provider, call["call_id"], flush=True)
-    # By default the serializer ends a call through Twilio's own API.
-    no_hang_up = TwilioFrameSerializer.InputParams(auto_hang_up=False)
-    serializer = TwilioFrameSerializer(call["stream_id"], call["call_id"], params=no_hang_up)
+    serializer = TwilioFrameSerializer(
+        call["stream_id"], call["call_id"], account_sid="AC0", auth_token=STREAM_KEY, base_url=API_URL
+    )
     params = FastAPIWebsocketParams(audio_in_enabled=True, audio_out_enabled=True, serializer=serializer)
     transport = FastAPIWebsocketTransport(websocket, params)
     rates = PipelineParams(audio_in_sample_rate=8000, audio_out_sample_rate=8000)
     pipeline = Pipeline([transport.input(), Echo(), transport.output()])
+    worker = PipelineWorker(pipeline, params=rates, enable_rtvi=False)
+
+    # As in pipecat's own examples.
+    @transport.event_handler("on_client_disconnected")
+    async def cancel(_transport: FastAPIWebsocketTransport, _client: WebSocket) -> None:
+        await worker.cancel()
+
     runner = WorkerRunner(handle_sigint=False)
-    await runner.add_workers(PipelineWorker(pipeline, params=rates, enable_rtvi=False))
+    await runner.add_workers(worker)
     await runner.run()
+    print("finished", flush=True)
 
 
 uvicorn.run(app, host=sys.argv[1], port=int(sys.argv[2]), ssl_certfile=sys.argv[3])

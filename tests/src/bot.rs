@@ -95,11 +95,34 @@ impl StreamServer {
     /// # Panics
     /// When none comes.
     pub fn accept(&self) -> Stream {
-        Stream(tungstenite::accept(self.connection()).expect("a WebSocket handshake"))
+        Stream::accept(self.connection())
+    }
+
+    /// The next stream, and the head of its upgrade request.
+    ///
+    /// # Panics
+    /// When none comes.
+    pub fn accept_with_request(&self) -> (Stream, String) {
+        let connection = self.connection();
+        let head = wait::for_some(|| {
+            let mut buffer = [0; 4_096];
+            let length = connection.peek(&mut buffer).ok()?;
+            let head = String::from_utf8_lossy(buffer.get(..length)?).into_owned();
+            head.ends_with("\r\n\r\n").then_some(head)
+        });
+        (Stream::accept(connection), head.expect("an upgrade request"))
     }
 }
 
 impl Stream {
+    /// Answers the upgrade request on a connection.
+    ///
+    /// # Panics
+    /// When the handshake fails.
+    pub fn accept(connection: TcpStream) -> Stream {
+        Stream(tungstenite::accept(connection).expect("a WebSocket handshake"))
+    }
+
     /// Sends a text. False once the node has closed the connection.
     pub fn send(&mut self, text: &impl ToString) -> bool {
         self.0.send(Message::text(text.to_string())).is_ok()

@@ -12,6 +12,7 @@ mod backup;
 mod balances;
 mod blocking;
 mod blocklists;
+mod bots;
 mod cdrs;
 mod certificates;
 mod connections;

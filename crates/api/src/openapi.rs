@@ -12,7 +12,7 @@ use crate::problem::ProblemDocument;
 use crate::prompts::{PromptList, PromptQuery, PromptRow};
 use crate::record::{CallDetailRecord, RecordList, RecordQuery};
 use crate::{
-    audit, balances, certificates, doctor, events, live, members, overview, refusals, registrations,
+    audit, balances, bots, certificates, doctor, events, live, members, overview, refusals, registrations,
     resources, tokens, trace, way,
 };
 
@@ -52,6 +52,7 @@ fn whole() -> Value {
             "securitySchemes": {
                 "token": {"type": "http", "scheme": "bearer"},
                 "session": {"type": "apiKey", "in": "cookie", "name": "banyan_session"},
+                "stream_key": {"type": "http", "scheme": "basic"},
             },
         },
     })
@@ -360,8 +361,20 @@ impl Document {
             .done();
     }
 
+    fn bots(&mut self) {
+        let key = "the key that signs a trunk's streams, and with which a bot ends its calls";
+        self.add("get", "/v1/trunks/{name}/stream-key", "get_stream_key", key)
+            .answers::<bots::StreamKey>()
+            .done();
+        let summary = "ends a call as Twilio does, also with the trunk's stream key in place of a token";
+        self.add("post", bots::CALL_ROUTE, "complete_call", summary)
+            .answers::<bots::CompletedCall>()
+            .of_twilio();
+    }
+
     fn calls(&mut self) {
         self.contact_centres();
+        self.bots();
         self.add("get", "/v1/calls", "list_calls", "the live calls of the whole cluster")
             .query::<live::CallQuery>()
             .answers::<live::CallList>()
@@ -624,6 +637,18 @@ impl Operation<'_> {
         self.put(path);
     }
 
+    /// Adds the operation as Twilio has it: with a form, Basic authentication, and `.json` after its path.
+    fn of_twilio(mut self) {
+        let status = json!({"type": "string", "enum": ["completed"]});
+        let form = json!({"type": "object", "required": ["Status"], "properties": {"Status": status}});
+        let content = json!({"application/x-www-form-urlencoded": {"schema": form}});
+        self.operation["requestBody"] = json!({"required": true, "content": content});
+        self.add_rights();
+        self.operation["security"] = json!([{"stream_key": []}, {"token": []}, {"session": []}]);
+        let path = format!("{}.json", self.path);
+        self.put(path);
+    }
+
     fn of_kind(mut self, kind: Kind) {
         if let Some(parameters) = self.operation["parameters"].as_array_mut() {
             parameters.retain(|parameter| parameter["name"] != "kind");
@@ -633,12 +658,16 @@ impl Operation<'_> {
         self.put(path);
     }
 
+    fn add_rights(&mut self) {
+        let method = Method::from_bytes(self.method.to_ascii_uppercase().as_bytes()).unwrap_or_default();
+        let (role, reach) = needed(&method, self.path);
+        self.operation["x-role"] = role.word().into();
+        self.operation["x-tenants"] = (reach == Reach::Own).into();
+    }
+
     fn put(mut self, path: String) {
         if self.operation.get("security").is_none() {
-            let method = Method::from_bytes(self.method.to_ascii_uppercase().as_bytes()).unwrap_or_default();
-            let (role, reach) = needed(&method, self.path);
-            self.operation["x-role"] = role.word().into();
-            self.operation["x-tenants"] = (reach == Reach::Own).into();
+            self.add_rights();
         }
         let methods = self.document.paths.entry(path).or_insert_with(|| json!({}));
         methods[self.method] = self.operation;

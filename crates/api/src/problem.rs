@@ -18,6 +18,9 @@ pub(crate) struct ProblemDocument {
     /// Mistakes of a file, each with its place
     #[serde(skip_serializing_if = "Option::is_none")]
     problems: Option<Vec<String>>,
+    /// On Twilio's route: Twilio's number for the error
+    #[serde(skip_serializing_if = "Option::is_none")]
+    code: Option<u32>,
 }
 
 /// An error answer.
@@ -28,16 +31,29 @@ pub(crate) struct Problem {
     detail: String,
     problems: Vec<String>,
     retry_after_s: Option<u32>,
+    code: Option<u32>,
 }
 
 impl Problem {
     fn new(status: StatusCode, title: &'static str, detail: impl Into<String>) -> Problem {
-        Problem { status, title, detail: detail.into(), problems: Vec::new(), retry_after_s: None }
+        Problem {
+            status,
+            title,
+            detail: detail.into(),
+            problems: Vec::new(),
+            retry_after_s: None,
+            code: None,
+        }
     }
 
     /// Adds a Retry-After field.
     pub(crate) fn retry_after(self, seconds: u32) -> Problem {
         Problem { retry_after_s: Some(seconds), ..self }
+    }
+
+    /// Adds Twilio's number for the error.
+    pub(crate) fn with_code(self, code: u32) -> Problem {
+        Problem { code: Some(code), ..self }
     }
 
     /// 408.
@@ -151,6 +167,7 @@ impl IntoResponse for Problem {
             status: self.status.as_u16(),
             detail: self.detail,
             problems: Some(self.problems).filter(|problems| !problems.is_empty()),
+            code: self.code,
         };
         let mut response = (self.status, Json(body)).into_response();
         let kind = HeaderValue::from_static("application/problem+json");

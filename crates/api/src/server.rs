@@ -214,6 +214,10 @@ const STARTING: &str =
 
 pub(crate) fn app(node: NodeHandle, rule: Arc<Guard>, budget: uploads::Budget) -> Router {
     let receive = from_fn_with_state(Arc::new(budget), uploads::receive);
+    let bot_hang_up = post(crate::bots::hang_up)
+        .layer(receive.clone())
+        .layer(from_fn(problem::explain))
+        .layer(from_fn_with_state((rule.clone(), node.clone()), crate::bots::guard));
     let guarded = Router::new()
         .route("/v1/apply", post(resources::apply))
         .route("/v1/audit", get(audit::list))
@@ -271,6 +275,7 @@ pub(crate) fn app(node: NodeHandle, rule: Arc<Guard>, budget: uploads::Budget) -
         .route("/livez", get(alive))
         .route("/readyz", get(ready))
         .route("/v1/session", post(sessions::sign_in).delete(sessions::sign_out).layer(receive))
+        .route(crate::bots::CALL_ROUTE, bot_hang_up)
         // The console's files have nothing that is secret.
         .merge(pages::routes())
         .merge(guarded)
@@ -289,6 +294,7 @@ fn contact_centres() -> Router<NodeHandle> {
         .route("/v1/queues", get(crate::queues::list))
         .route("/v1/recordings/{id}", get(crate::recordings::get))
         .route("/v1/trunks/{name}/lookup-key", get(crate::queues::lookup_key))
+        .route("/v1/trunks/{name}/stream-key", get(crate::bots::stream_key))
 }
 
 fn forms_and_users() -> Router<NodeHandle> {

@@ -20,7 +20,10 @@ use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
+use tokio_tungstenite::tungstenite::handshake::client::Request;
+use tokio_tungstenite::tungstenite::http::Uri;
 use tokio_tungstenite::tungstenite::{Message, protocol::WebSocketConfig};
+use trunk::ServiceUrl;
 
 /// All streams of a node, on one thread.
 pub(crate) struct Streams {
@@ -56,7 +59,8 @@ impl Streams {
         let hosts = self.hosts.clone();
         self.runtime.spawn(async move {
             let mut client = Client { stream, feedback, outputs, sequence: 0, chunks: [0; 2] };
-            let result = match timeout(CONNECT, connect(&client.stream, tls, &allowed, &*hosts)).await {
+            let connecting = connect(&client.stream, tls, &allowed, &*hosts);
+            let result = match timeout(client.stream.connect_timeout, connecting).await {
                 Ok(Ok(socket)) => client.run(socket).await,
                 Ok(Err(why)) => Err(why),
                 Err(_) => Err("timeout"),
@@ -74,7 +78,7 @@ struct Queue(mpsc::Sender<AttachmentOutput>);
 
 impl Consumer for Queue {
     fn take(&self, output: AttachmentOutput) {
-        // The queue fills only while a write hangs, and that ends the stream.
+        // The queue fills only while a write hangs, which ends the stream, or while a listener takes over 10 s to accept.
         let _ = self.0.try_send(output);
     }
 }
@@ -85,13 +89,9 @@ async fn connect(
     allowed: &[IpNet],
     hosts: &dyn Hosts,
 ) -> Result<Socket, &'static str> {
-    let mut request = stream.url.as_str().into_client_request().map_err(|_| "bad-url")?;
-    let (uri, is_secure) = (request.uri().clone(), stream.url.starts_with("wss:"));
+    let request = upgrade_request(stream).ok_or("bad-url")?;
+    let (uri, is_secure) = (request.uri(), stream.url.starts_with("wss:"));
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
-    if let Some((user, _)) = uri.authority().and_then(|it| it.as_str().rsplit_once('@')) {
-        let value = format!("Basic {}", BASE64.encode(sip::decode(user.as_bytes())));
-        request.headers_mut().insert("authorization", value.parse().map_err(|_| "bad-url")?);
-    }
     let port = uri.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
     let found: Vec<_> =
         hosts.addresses(&host).await.into_iter().map(|address| SocketAddr::new(address, port)).collect();
@@ -114,6 +114,20 @@ async fn connect(
         .await
         .map_err(|_| "refused")?
         .0)
+}
+
+/// The opening handshake, with the URL's user and password, and the signature. `None` if the URL is malformed.
+fn upgrade_request(stream: &MediaStream) -> Option<Request> {
+    let mut request = ServiceUrl::of_stream(&stream.url).ok()?.requested().into_client_request().ok()?;
+    let written: Uri = stream.url.parse().ok()?;
+    if let Some((user, _)) = written.authority()?.as_str().rsplit_once('@') {
+        let value = format!("Basic {}", BASE64.encode(sip::decode(user.as_bytes())));
+        request.headers_mut().insert("authorization", value.parse().ok()?);
+    }
+    if let Some(signature) = stream.signature {
+        request.headers_mut().insert("x-twilio-signature", BASE64.encode(signature).parse().ok()?);
+    }
+    Some(request)
 }
 
 struct Client {
@@ -243,8 +257,6 @@ async fn send(socket: &mut Socket, message: Message) -> Result<(), &'static str>
 }
 
 const TRACKS: [&str; 2] = ["inbound", "outbound"];
-/// The time allowed for connecting a stream.
-pub const CONNECT: Duration = Duration::from_secs(3);
 /// The interval between pings, and the longest time that a write may take.
 pub const PING: Duration = Duration::from_secs(5);
 /// A stream fails at the first ping after its peer has sent nothing for this long.

@@ -16,6 +16,13 @@ pub fn webhook_signature(key: &[u8], seconds: i64, body: &[u8]) -> String {
     format!("t={seconds},v1={hex}")
 }
 
+/// The HMAC-SHA1 with which Twilio signs a request that has no form parameters.
+pub fn twilio_signature(key: &[u8], url: &str) -> [u8; 20] {
+    let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key);
+    let tag = hmac::sign(&key, url.as_bytes());
+    std::array::from_fn(|i| tag.as_ref().get(i).copied().unwrap_or_default())
+}
+
 /// A keyed sum of parts, one after another.
 pub(crate) fn mac(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key);

@@ -27,7 +27,7 @@ mod server;
 pub use algorithm::Algorithm;
 pub use client::{Credentials, Offered, Refusal, Response, respond};
 pub use ha1::Ha1;
-pub use key::{derive, webhook_signature};
+pub use key::{derive, twilio_signature, webhook_signature};
 pub use nonce::{NONCE_LIFETIME, Nonce, NonceKey, NonceText, Use};
 pub use scheme::Scheme;
 pub use seal::Seal;

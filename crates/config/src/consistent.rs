@@ -107,6 +107,9 @@ impl Consistent for Delivery {
         if self.max_duration.is_zero() {
             v.complain("max_duration", Complaint::new("a call must last", ""));
         }
+        if self.stream_timeout.is_zero() || self.stream_timeout > Delivery::STREAM_TIMEOUT_MAX {
+            v.complain("stream_timeout", Complaint::new("the timeout is out of range", "1ms to 20s"));
+        }
     }
 }
 

@@ -83,6 +83,8 @@ const TRUNKS_ONLY: &[(&str, &str)] = &[
     ("delivery.max_duration", "set it under the trunks that call, or are called, through this gateway"),
     ("delivery.lookup_timeout", CALLED_TRUNK),
     ("delivery.lookup_key", CALLED_TRUNK),
+    ("delivery.stream_timeout", CALLED_TRUNK),
+    ("delivery.stream_key", CALLED_TRUNK),
     ("outbound.request_user", "its Request-URI has the number unless its target has a user"),
 ];
 

@@ -51,6 +51,10 @@ pub struct MediaStream {
     pub url: String,
     /// Whether a tenant has chosen the URL, so that it may not lead to a private address.
     pub is_restricted: bool,
+    /// The HMAC for `X-Twilio-Signature`. A stream without a trunk has none.
+    pub signature: Option<[u8; 20]>,
+    /// The time allowed for DNS, TCP, TLS and the WebSocket handshake together.
+    pub connect_timeout: Duration,
     /// Whether the peer's audio is played to the caller. Such a stream gets digits, and is never paused.
     pub is_two_way: bool,
     /// Whether it gets the caller's track, and the other.

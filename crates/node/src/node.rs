@@ -301,6 +301,11 @@ impl NodeHandle {
         self.parts.site.secret.lookup_key(&trunk.name, trunk.delivery.lookup_key)
     }
 
+    /// The key that signs a trunk's streams, and with which a bot ends the trunk's calls.
+    pub fn stream_key(&self, trunk: &trunk::Trunk) -> String {
+        self.parts.site.secret.stream_key(trunk)
+    }
+
     /// The sources that the cluster's nodes have rejected.
     pub async fn refused(&self) -> Refused {
         self.parts.refusals.everywhere().await

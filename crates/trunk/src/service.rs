@@ -55,6 +55,13 @@ impl ServiceUrl {
         self.text.split('#').next().unwrap_or_default()
     }
 
+    /// The URL as the server sees it: without the user, and with `/` for an empty path (RFC 6455 §3).
+    pub fn requested(&self) -> String {
+        let (scheme, host, rest) = self.parts();
+        let resource = rest.split('#').next().unwrap_or_default();
+        format!("{scheme}://{host}/{}", resource.strip_prefix('/').unwrap_or(resource))
+    }
+
     /// The URL for records and logs, without the user and the query, which may be secret.
     pub fn shown(&self) -> String {
         let (scheme, host, rest) = self.parts();

@@ -106,8 +106,13 @@ pub fn hook_peers() -> Result<(), Failure> {
         ("/etc/kamailio/tls.cfg", "kamailio-tls-modules"),
         ("/usr/share/doc/kamailio-xml-modules/copyright", "kamailio-xml-modules"),
     ])?;
-    let bot =
-        [("pipecat-ai", "1.15.0"), ("fastapi", "0.168.5"), ("uvicorn", "0.58.0"), ("websockets", "17.4")];
+    let bot = [
+        ("pipecat-ai", "1.15.0"),
+        ("fastapi", "0.168.5"),
+        ("uvicorn", "0.58.0"),
+        ("websockets", "17.4"),
+        ("twilio", "9.14.1"),
+    ];
     modules("tools/pipecat", &[], &bot)?;
     let wanted = [("awscli", "1.45.11"), ("moto", "5.2.7"), ("flask", "3.1.3"), ("flask-cors", "6.0.2")];
     modules("tools/aws", &[], &wanted).map(drop)

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use attachments::stream::{CONNECT, PING, QUEUED_MAX, SILENCE_MAX, report_close};
+use attachments::stream::{PING, QUEUED_MAX, SILENCE_MAX, report_close};
 use env::{AttachmentEvent, AttachmentOutput, BotCommand, Consumer, Feedback, MediaStream, Spawn as _};
 use tokio::time::Instant;
 use trunk::ServiceUrl;
@@ -130,7 +130,7 @@ impl Client {
         if self.peer.stream.is_restricted && self.node.is_private(&url) {
             return Err("private-address");
         }
-        match self.node.services.streams.respond(CONNECT).await {
+        match self.node.services.streams.respond(self.peer.stream.connect_timeout).await {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err("timeout"),
             Err(_) => Err("unreachable"),

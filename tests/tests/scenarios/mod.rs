@@ -31,6 +31,7 @@ mod t21_bad_day;
 mod t21_members_faults;
 mod t30_acme;
 mod t30_audio;
+mod t30_bots;
 mod t30_console;
 mod t30_contact_centre;
 mod t30_digest;

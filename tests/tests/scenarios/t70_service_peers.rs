@@ -1,4 +1,5 @@
-//! A pipecat bot, and a SIPREC recorder made of Kamailio and rtpengine. `cargo xtask prove --only hooks` installs them.
+//! A pipecat bot, the manual's bot, and a SIPREC recorder made of Kamailio and rtpengine.
+//! `cargo xtask prove --only hooks` installs them.
 
 use serde_json::json;
 use tests::certificate::Authority;
@@ -8,6 +9,7 @@ use tests::recorder::Recorder;
 use tests::stack::{Stack, Telephone, python_with};
 use tests::{source, tone, wait};
 
+use crate::scenarios::t30_bots::stream_key;
 use crate::scenarios::t30_flow::{AGENT_HERTZ, CALLER_HERTZ, SECOND_HERTZ, assert_tone};
 use crate::scenarios::t30_services::{Desk, at};
 use crate::scenarios::t30_tls::section;
@@ -17,19 +19,26 @@ fn start_trusting(node: &mut Node, authority: &Authority) {
     node.wait_ready();
 }
 
-#[test]
-fn t70_a_pipecat_bot_over_tls_gets_audio_and_digits_before_and_after_a_restart() {
+/// A pipecat bot over TLS, and a desk whose number goes to it first.
+fn desk_with_pipecat() -> (Desk, Console, Authority) {
     let mut node = Node::new();
     let (authority, ip) = (Authority::new(node.dir()), at(&node, 4).ip().to_string());
+    start_trusting(&mut node, &authority);
+    let desk = Desk::new(node, "", &[format!("stream:wss://{ip}:8765/bot")]);
     let mut command = python_with("pipecat");
     command
         .arg(source::root().join("tests/peers/echo_bot.py"))
         .args([&ip, "8765"])
-        .arg(authority.issue("bot", &[&ip]));
-    let mut bot = Console::start(&mut command, node.dir().join("bot.log"), "pipecat is installed");
+        .arg(authority.issue("bot", &[&ip]))
+        .args([format!("http://{}", desk.node.http()), stream_key(&desk.node, "desk")]);
+    let mut bot = Console::start(&mut command, desk.node.dir().join("bot.log"), "pipecat is installed");
     bot.expect_output("Uvicorn running");
-    start_trusting(&mut node, &authority);
-    let mut desk = Desk::new(node, "", &[format!("stream:wss://{ip}:8765/bot")]);
+    (desk, bot, authority)
+}
+
+#[test]
+fn t70_a_pipecat_bot_over_tls_gets_audio_and_digits_before_and_after_a_restart() {
+    let (mut desk, mut bot, authority) = desk_with_pipecat();
     desk.call();
     for digit in [4, 7] {
         bot.expect_output("call twilio CA");
@@ -39,11 +48,59 @@ fn t70_a_pipecat_bot_over_tls_gets_audio_and_digits_before_and_after_a_restart()
         bot.expect_output(&format!("digit {digit}"));
         if digit == 4 {
             desk.node.kill();
+            bot.expect_output("finished");
             start_trusting(&mut desk.node, &authority);
         }
     }
+    assert!(!bot.words().contains("Twilio call"), "pipecat has tried to hang up:\n{}", bot.words());
     let record = desk.hang_up();
     assert!(!record.0["events"].to_string().contains("stream-failed"), "{}", record.0);
+}
+
+/// Has the caller listen to its echo and press 9, after which the bot must end the call.
+fn assert_bot_hangs_up(desk: &mut Desk) {
+    desk.caller.record();
+    assert_tone(&desk.caller, CALLER_HERTZ, 10);
+    desk.caller.console.order("digits 9");
+    let record = desk.node.settle(1).remove(0);
+    assert_eq!(record.text("hangup_by"), "system", "{}", record.0);
+    assert!(!desk.agent.console.words().contains("confirmed"), "the agent was called");
+}
+
+#[test]
+fn t70_pipecat_ends_a_call_with_its_automatic_hang_up() {
+    let (mut desk, mut bot, _authority) = desk_with_pipecat();
+    desk.call();
+    bot.expect_output("call twilio CA");
+    assert_bot_hangs_up(&mut desk);
+    bot.expect_output("Successfully terminated Twilio call");
+}
+
+/// The bot checks the signature with Twilio's own library.
+#[test]
+fn t70_the_bot_of_the_manual_refuses_a_wrong_signature_echoes_and_hangs_up() {
+    let page = std::fs::read_to_string(source::root().join("docs/calls/voice-bots.md")).expect("the page");
+    let (_, rest) = page.split_once("```python\n").expect("the page has a bot");
+    let (program, _) = rest.split_once("```").expect("its end");
+    let mut node = Node::new();
+    node.start();
+    let address = at(&node, 4);
+    let url = format!("ws://{address}/bot");
+    let mut desk =
+        Desk::new(node, "", &[format!("stream:{url}?signed=differently"), format!("stream:{url}")]);
+    let mut command = python_with("pipecat");
+    command
+        .args(["-u", "-c", program])
+        .env("BOT_URL", &url)
+        .env("BANYAN_URL", format!("http://{}", desk.node.http()))
+        .env("STREAM_KEY", stream_key(&desk.node, "desk"));
+    let mut bot = Console::start(&mut command, desk.node.dir().join("bot.log"), "Python is installed");
+    bot.expect_output("listening");
+    desk.call();
+    bot.expect_output("call from +12025550111");
+    assert_bot_hangs_up(&mut desk);
+    let record = desk.node.settle(1).remove(0);
+    assert!(record.events().contains(&"stream-failed:refused"), "{}", record.0);
 }
 
 /// Waits until one stream of the recorder has gained a second of each tone, and no stream both.

@@ -33,9 +33,10 @@ impl Runner<'_> {
         let (admit, bot) =
             (self.app.admit.clone(), self.app.bot.as_mut().filter(|it| it.attached.is_none())?);
         let target = admit.plan.targets.get(usize::from(bot.target))?;
-        let tenant = self.cx.resources().trunks.get(target.party.name()).and_then(|it| it.tenant.as_ref());
+        let trunk = self.cx.resources().trunks.get(target.party.name()).map(|trunk| &**trunk);
+        let tenant = trunk.and_then(|trunk| trunk.tenant.as_ref());
         let from = if admit.caller.private { Facts::WITHHELD } else { &admit.caller.number };
-        let facts = StreamFacts { call: self.cx.id(), tenant, numbers: [from, &admit.plan.called] };
+        let facts = StreamFacts { call: self.cx.id(), tenant, trunk, numbers: [from, &admit.plan.called] };
         // Above the numbers of recordings and listeners.
         let number = 0x8000 | bot.target;
         let mut stream = facts.stream(self.cx.context(), number, target.stream()?, None);

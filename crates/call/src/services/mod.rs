@@ -278,7 +278,14 @@ impl Serving<'_> {
     fn attach_listener(&mut self, listener: &Listener) {
         let from = Some(self.cx.number(Side::Ingress)).filter(|it| !it.is_empty() && !self.cx.is_withheld());
         let numbers = [from.unwrap_or(Facts::WITHHELD), self.cx.number(Side::Egress)];
-        let facts = StreamFacts { call: self.cx.id(), tenant: listener.tenant.as_ref(), numbers };
+        let tenant = listener.tenant.as_ref();
+        // A tenant must not get a URL of its choice signed with another tenant's key.
+        let trunk = Side::BOTH
+            .into_iter()
+            .filter_map(|side| self.cx.resources().trunks.get(self.cx.party_of(side)?.trunk()?))
+            .find(|trunk| tenant.is_none() || trunk.tenant.as_ref() == tenant)
+            .map(|trunk| &**trunk);
+        let facts = StreamFacts { call: self.cx.id(), tenant, trunk, numbers };
         let stream = facts.stream(self.cx.context(), listener.number, &listener.url, Some(listener.tracks));
         self.attach(listener.number, Some(Attachment::Stream(stream)));
     }

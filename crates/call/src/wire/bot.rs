@@ -2,7 +2,8 @@
 
 use env::MediaStream;
 use record::CallId;
-use trunk::{Name, ServiceUrl};
+use trunk::settings::Delivery;
+use trunk::{Name, ServiceUrl, Trunk};
 
 use crate::wire::context::Context;
 
@@ -10,6 +11,8 @@ use crate::wire::context::Context;
 pub(crate) struct StreamFacts<'a> {
     pub call: CallId,
     pub tenant: Option<&'a Name>,
+    /// The trunk whose key and timeout apply.
+    pub trunk: Option<&'a Trunk>,
     /// The caller's number as it may be shown, and the called one.
     pub numbers: [&'a str; 2],
 }
@@ -39,9 +42,14 @@ impl StreamFacts<'_> {
             &number.to_be_bytes(),
             &context.epoch.0.to_be_bytes(),
         ]);
+        let key = self.trunk.map(|trunk| context.secret.stream_key(trunk));
         MediaStream {
             url: url.address().to_owned(),
             is_restricted: url.is_restricted,
+            signature: key.map(|key| auth::twilio_signature(key.as_bytes(), &url.requested())),
+            connect_timeout: self
+                .trunk
+                .map_or(Delivery::STREAM_TIMEOUT, |trunk| trunk.delivery.stream_timeout),
             is_two_way: tracks.is_none(),
             tracks: tracks.unwrap_or([true, false]),
             account: account.unwrap_or_else(|| format!("AC{:032x}", 0)),

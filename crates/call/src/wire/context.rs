@@ -125,6 +125,21 @@ impl Secret {
         key.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
+    /// The key that signs a trunk's streams and ends its calls: `stream_TRUNK_HEX`. It names the trunk, so that it can
+    /// be verified without trying the keys of all trunks.
+    pub fn stream_key(&self, trunk: &Trunk) -> String {
+        let purpose = format!("banyan stream {} {}", trunk.delivery.stream_key, trunk.name);
+        let key = auth::derive(&self.0, purpose.as_bytes());
+        let hex: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
+        format!("{STREAM_KEY_PREFIX}{}_{hex}", trunk.name)
+    }
+
+    /// The trunk that a text names, if it has the form of a [stream key](Self::stream_key). The key is not verified.
+    pub fn trunk_in_stream_key(key: &str) -> Option<&str> {
+        let (trunk, _) = key.strip_prefix(STREAM_KEY_PREFIX)?.rsplit_once('_')?;
+        Some(trunk)
+    }
+
     /// A keyed digest (SipHash-2-4, 128 bit) of `parts`; lengths are hashed too, so that parts can't be shifted.
     pub fn digest(&self, parts: &[&[u8]]) -> u128 {
         self.digest_of(parts.iter().copied())
@@ -154,3 +169,5 @@ pub(crate) fn settings<'a>(resources: &'a Resources, party: &Party) -> Option<&'
         Party::Gateway { name } => resources.gateways.get(name).map(|gateway| &gateway.settings),
     }
 }
+
+const STREAM_KEY_PREFIX: &str = "stream_";

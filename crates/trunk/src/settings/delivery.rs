@@ -36,7 +36,18 @@ settings! {
         10 lookup_timeout: Duration = Duration::from_secs(2), Any, since 14;
         /// The number of the key that signs its look-ups. Another number gives another key.
         11 lookup_key: u32 = 1, Within(1, 1_000_000), since 14;
+        /// The time that a [bot](../calls/voice-bots.md) or a listener has to accept its WebSocket, up to 20 s.
+        12 stream_timeout: Duration = Delivery::STREAM_TIMEOUT, Any, since 16;
+        /// The number of the key that signs its streams, and with which a bot ends its calls. Another number gives another key.
+        13 stream_key: u32 = 1, Within(1, 1_000_000), since 16;
     }
+}
+
+impl Delivery {
+    /// The default of `stream_timeout`.
+    pub const STREAM_TIMEOUT: Duration = Duration::from_secs(3);
+    /// The longest `stream_timeout`. A node keeps this much of the caller's audio for a bot that has not accepted yet.
+    pub const STREAM_TIMEOUT_MAX: Duration = Duration::from_secs(20);
 }
 
 /// A final status, or a class of them.

@@ -106,6 +106,8 @@ pub struct World {
     pub questions: Vec<call::Question>,
     /// The number of changes to the files and streams of the call.
     pub attached: usize,
+    /// The WebSocket streams that the call has opened.
+    pub streams: Vec<env::MediaStream>,
 }
 
 /// The calling party.
@@ -235,6 +237,7 @@ impl World {
             speeches: Vec::new(),
             questions: Vec::new(),
             attached: 0,
+            streams: Vec::new(),
         };
         world.pump();
         world
@@ -330,7 +333,12 @@ impl World {
                 Output::Relay(call::RelayChange::SendDigit(index, side, digit, _)) => {
                     self.relay.push(format!("{index} send {side:?} {digit}"))
                 }
-                Output::Relay(call::RelayChange::Attach(..)) => self.attached += 1,
+                Output::Relay(call::RelayChange::Attach(_, _, attachment)) => {
+                    self.attached += 1;
+                    if let Some(env::Attachment::Stream(stream)) = attachment.as_deref() {
+                        self.streams.push(stream.clone());
+                    }
+                }
                 Output::Relay(call::RelayChange::Pause(..)) | Output::Locate { .. } => {}
                 Output::Ask(question) => self.questions.push(*question),
                 Output::LocatePeer { name, wanted, .. } => self.sought.push((name, wanted)),

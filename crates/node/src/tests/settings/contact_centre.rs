@@ -1,4 +1,4 @@
-//! Settings for transcoding, look-ups and recording.
+//! Settings for transcoding, look-ups, streams and recording.
 
 use trunk::Kind;
 
@@ -8,7 +8,7 @@ use super::pure::{asked, call, formats, to_it};
 use super::subject::Subject;
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![transcoding(), lookups(), recording()]
+    vec![transcoding(), lookups(), streams(), recording()]
 }
 
 fn transcoding() -> Table {
@@ -34,6 +34,28 @@ fn lookups() -> Table {
         .key("lookup_timeout", [("'2s'", "2s"), ("'5s'", "5s")], move |it| format!("{:?}", ask(it).timeout))
         .key("lookup_key", [("1", "first key: true"), ("2", "first key: false")], move |it| {
             format!("first key: {}", ask(it).signature == ask("[trunk.delivery]\nlookup_key = 1\n").signature)
+        })
+}
+
+fn streams() -> Table {
+    let open = |setting: &str| {
+        let mut w =
+            to_it(&format!("[[trunk]]\nname = 'it'\n{setting}targets = ['stream:wss://bot.example/']\n"), "");
+        w.commit_all();
+        let ok = w.take("SIP/2.0 200").pop().expect("the caller is answered");
+        w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
+        w.commit_all();
+        w.streams.pop().expect("the bot is called")
+    };
+    Table::new("[trunk.delivery]")
+        .key("stream_timeout", [("'3s'", "3s"), ("'9s'", "9s")], move |setting| {
+            format!("{:?}", open(setting).connect_timeout)
+        })
+        .key("stream_key", [("1", "first key: true"), ("2", "first key: false")], move |setting| {
+            format!(
+                "first key: {}",
+                open(setting).signature == open("[trunk.delivery]\nstream_key = 1\n").signature
+            )
         })
 }
 
