@@ -1,8 +1,10 @@
 //! Encoding.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use audio_codec::Encoder as _;
 use audio_codec::g722::G722Encoder;
-use env::{AudioCodec, Law};
+use env::{AudioCodec, Law, OpusParameters};
 use opus_rs::{Application, OpusEncoder};
 
 use crate::g711::encode;
@@ -17,16 +19,22 @@ pub struct Encoder {
 enum State {
     G711(Law),
     G722(Box<G722Encoder>),
-    Opus(Option<Box<OpusEncoder>>),
+    /// The encoder is absent after a failure, until the next packet.
+    Opus(Option<Box<OpusEncoder>>, OpusParameters),
 }
 
 impl Encoder {
     /// `rate` is one that [`Rate::of`] gives for the codec.
     pub fn new(codec: AudioCodec, rate: Rate) -> Encoder {
+        Encoder::with_parameters(codec, rate, OpusParameters::default())
+    }
+
+    /// An encoder that keeps to a peer's parameters for Opus.
+    pub fn with_parameters(codec: AudioCodec, rate: Rate, parameters: OpusParameters) -> Encoder {
         let state = match (codec.law(), codec) {
             (Some(law), _) => State::G711(law),
             (None, AudioCodec::G722) => State::G722(Box::default()),
-            (None, _) => State::Opus(opus(rate, 1, if rate == Rate::Wide { 28_000 } else { 20_000 })),
+            (None, _) => State::Opus(None, parameters),
         };
         Encoder { rate, state }
     }
@@ -41,7 +49,17 @@ impl Encoder {
         match &mut self.state {
             State::G711(law) => out.extend(samples.iter().map(|sample| encode(*law, *sample))),
             State::G722(encoder) => out.extend(encoder.encode(samples)),
-            State::Opus(encoder) => encode_opus(encoder, samples, samples.len(), out),
+            State::Opus(encoder, parameters) => {
+                if encoder.is_none() {
+                    *encoder = opus(self.rate, *parameters);
+                }
+                // Peers choose the parameters. A panic of the library must cost one packet, and not the thread's other calls.
+                if catch_unwind(AssertUnwindSafe(|| encode_opus(encoder, samples, samples.len(), out)))
+                    .is_err()
+                {
+                    *encoder = None;
+                }
+            }
         }
     }
 }
@@ -72,9 +90,19 @@ impl Default for StereoOpus {
     }
 }
 
-fn opus(rate: Rate, channels: usize, bits_per_s: i32) -> Option<Box<OpusEncoder>> {
-    let mut encoder = Box::new(OpusEncoder::new(rate.hertz(), channels, Application::Voip).ok()?);
-    (encoder.bitrate_bps, encoder.complexity) = (bits_per_s, COMPLEXITY);
+fn opus(rate: Rate, parameters: OpusParameters) -> Option<Box<OpusEncoder>> {
+    let usual = if rate == Rate::Wide { 28_000 } else { 20_000 };
+    let limit = parameters.bits_per_s_max.and_then(|limit| i32::try_from(limit).ok()).unwrap_or(i32::MAX);
+    let mut encoder = Box::new(OpusEncoder::new(rate.hertz(), 1, Application::Voip).ok()?);
+    encoder.complexity = COMPLEXITY;
+    // At a constant rate, the library turns a frame that does not fit into loud noise. So it needs room, and has no FEC.
+    encoder.use_cbr = parameters.wants_cbr && limit >= CBR_BITS_PER_S_MIN;
+    // A constant rate has whole octets in 10 ms. A variable one can exceed its target by a tenth.
+    encoder.bitrate_bps = usual.min(if encoder.use_cbr { limit / 800 * 800 } else { limit / 10 * 9 });
+    if parameters.wants_fec && !encoder.use_cbr {
+        encoder.use_inband_fec = true;
+        encoder.packet_loss_perc = EXPECTED_LOSS_PERCENT;
+    }
     Some(encoder)
 }
 
@@ -86,5 +114,8 @@ fn encode_opus(encoder: &mut Option<Box<OpusEncoder>>, samples: &[i16], frame: u
 
 /// Of 0 to 10. Above 3, the encoder's CPU doubles for little gain in speech at these bit rates.
 const COMPLEXITY: i32 = 3;
+const CBR_BITS_PER_S_MIN: i32 = 16_000;
+/// The encoder adds FEC only if it expects loss. Above 5 %, it would give up audio bandwidth for it.
+const EXPECTED_LOSS_PERCENT: i32 = 5;
 /// With RTP and SRTP it fits any MTU.
 const OPUS_PACKET_MAX: usize = 480;

@@ -3,6 +3,7 @@
 //! G.722, Opus and the resampler are libraries. Absent by design: RTP, and any codec with patent or copyleft terms.
 
 mod conceal;
+mod decimator;
 mod decoder;
 mod encoder;
 mod g711;

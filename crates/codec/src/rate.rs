@@ -1,7 +1,7 @@
 //! The two sampling rates of telephony, and conversion between them.
 
 use audio_codec::resampler::BoxedResampler;
-use env::AudioCodec;
+use env::{AudioCodec, AudioFormat};
 
 /// A sampling rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +21,14 @@ impl Rate {
             }
             _ => Rate::Narrow,
         }
+    }
+
+    /// As [`Rate::of`], for the audio that a peer is sent. It keeps to the peer's `maxplaybackrate`.
+    pub fn sent_to(format: &AudioFormat, other: Option<AudioCodec>) -> Rate {
+        if format.codec == AudioCodec::Opus && format.opus.is_narrowband {
+            return Rate::Narrow;
+        }
+        Rate::of(format.codec, other)
     }
 
     /// Samples in a millisecond.

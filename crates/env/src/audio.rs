@@ -70,6 +70,38 @@ pub enum DigitMethod {
     Info,
 }
 
+/// What a peer asks of the Opus that it is sent (RFC 7587 §6.1). The default is that of an SDP without `a=fmtp`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OpusParameters {
+    /// `maxaveragebitrate`.
+    pub bits_per_s_max: Option<u32>,
+    /// Whether `maxplaybackrate` is below 16 kHz.
+    pub is_narrowband: bool,
+    /// `cbr`.
+    pub wants_cbr: bool,
+    /// `useinbandfec`.
+    pub wants_fec: bool,
+}
+
+impl OpusParameters {
+    /// Reads the parameters of an `a=fmtp` line. Unknown ones, and values that are out of range, are ignored.
+    pub fn parse(text: &str) -> OpusParameters {
+        let mut parameters = OpusParameters::default();
+        for (name, value) in text.split(';').filter_map(|pair| pair.split_once('=')) {
+            let Ok(value) = value.trim().parse::<u32>() else { continue };
+            match (name.trim().to_ascii_lowercase().as_str(), value) {
+                ("maxaveragebitrate", 6_000..=510_000) => parameters.bits_per_s_max = Some(value),
+                ("maxplaybackrate", 8_000..16_000) => parameters.is_narrowband = true,
+                ("cbr", 1) => parameters.wants_cbr = true,
+                ("useinbandfec", 1) => parameters.wants_fec = true,
+                // Mono without DTX suits every receiver, so `stereo` and `usedtx` change nothing.
+                _ => {}
+            }
+        }
+        parameters
+    }
+}
+
 /// What one peer sends and receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AudioFormat {
@@ -79,6 +111,8 @@ pub struct AudioFormat {
     pub payload: u8,
     /// The duration of the packets that it is sent.
     pub ptime_ms: u16,
+    /// Its wishes, if it is sent Opus.
+    pub opus: OpusParameters,
     /// The codecs that it may send, by payload type.
     pub received: Vec<(u8, AudioCodec)>,
     /// The events that it may send.

@@ -323,6 +323,16 @@ impl<'a> Media<'a> {
         })
     }
 
+    /// The parameters in a payload type's `a=fmtp` line (RFC 4566 §6).
+    pub fn format_parameters(&self, payload: u8) -> Option<&'a str> {
+        Lines::of(self.section).map_while(Result::ok).find_map(|line| {
+            let (b"fmtp", Some(value)) = line.attribute()? else { return None };
+            let (format, parameters) =
+                std::str::from_utf8(value).ok()?.trim_start().split_once([' ', '\t'])?;
+            (format.parse() == Ok(payload)).then_some(parameters)
+        })
+    }
+
     /// The payload type of digits as events (RFC 4733): at the rate of telephones, where it has several.
     pub fn events(&self) -> Option<u8> {
         let all = || {

@@ -9,6 +9,7 @@ pub fn tests() -> Result<(), Failure> {
     ensure(&[
         ("sipp", "sip-tester"),
         ("baresip", "baresip-core"),
+        ("/usr/share/doc/libopus0/copyright", "libopus0"),
         ("openssl", "openssl"),
         ("c++", "g++"),
         ("ip", "iproute2"),

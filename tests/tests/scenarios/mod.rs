@@ -8,6 +8,7 @@ mod t10_client;
 mod t10_daily;
 mod t10_demo;
 mod t10_load;
+mod t10_opus;
 mod t10_reference;
 mod t20_api;
 mod t20_dscp;

@@ -4,7 +4,7 @@
 //! like any other. Whether a stream is transcoded follows from the current SDP, so it is the same after a takeover.
 
 use bytes::Bytes;
-use env::{Audio, AudioCodec, AudioFormat, DigitMethod, EventFormat};
+use env::{Audio, AudioCodec, AudioFormat, DigitMethod, EventFormat, OpusParameters};
 use record::Side;
 use sdp::{Codec, MediaKind, Session};
 use trunk::settings::{Dtmf, Settings, Srtp, Transcode};
@@ -312,10 +312,15 @@ fn format(
         None if settings.is_some_and(|it| it.media.dtmf == Dtmf::Info) => DigitMethod::Info,
         None => DigitMethod::Tones,
     };
+    let opus = match (codec, theirs.format_parameters(used.payload)) {
+        (AudioCodec::Opus, Some(text)) => OpusParameters::parse(text),
+        _ => OpusParameters::default(),
+    };
     Some(AudioFormat {
         codec,
         payload: used.payload,
         ptime_ms: theirs.ptime_ms().unwrap_or(20),
+        opus,
         received: all()
             .filter(is_agreed)
             .filter_map(|it| Some((it.payload, AudioCodec::from_name(it.name)?)))

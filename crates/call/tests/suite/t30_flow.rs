@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call::{HangupBy, Input};
-use env::{Law, Sound, Speech};
+use env::{Law, OpusParameters, Sound, Speech};
 use trunk::{FalloutVia, Flow, FlowValue, Name, Number, Resource, TargetSpec, Trunk};
 
 use crate::ladder::*;
@@ -65,6 +65,32 @@ fn prompt(w: &World) -> Option<(&str, u128)> {
     match &last(w)?.sound {
         Sound::Prompt { name, from, .. } => Some((name, from.as_millis())),
         Sound::Silence | Sound::Ringing | Sound::Music { .. } => None,
+    }
+}
+
+/// RFC 7587 §6.1.
+#[test]
+fn the_relay_gets_the_callers_parameters_for_opus() {
+    let none = OpusParameters::default();
+    let all = OpusParameters {
+        bits_per_s_max: Some(12_000),
+        is_narrowband: true,
+        wants_cbr: true,
+        wants_fec: true,
+    };
+    for (fmtp, expected) in [
+        ("111 maxplaybackrate=8000; MaxAverageBitrate = 12000;stereo=1;cbr=1;useinbandfec=1", all),
+        ("111 maxplaybackrate=16000;cbr=0;useinbandfec=0", none),
+        ("111 maxaveragebitrate=1;maxplaybackrate=0;cbr;=;useinbandfec=99999999999", none),
+        ("11 cbr=1", none),
+        ("111", none),
+    ] {
+        let offer = OFFER
+            .replace("8 0 101\r\n", &format!("111 101\r\na=rtpmap:111 opus/48000/2\r\na=fmtp:{fmtp}\r\n"));
+        let mut w = world(&invite(&offer, ""), None, &[table(&[("play", text("menu.wav"))])]);
+        answered(&mut w);
+        let caller = w.entry.and_then(|entry| entry.audio?.ingress).expect("the caller's format");
+        assert_eq!(caller.opus, expected, "{fmtp}");
     }
 }
 

@@ -135,11 +135,10 @@ impl Processor {
             }
             peer.inbound.set_other(other);
             match (audio.of(side), &mut peer.outbound) {
-                (Some(format), Some(outbound)) => {
-                    outbound.update(format, Rate::of(format.codec, other), ssrc)
-                }
+                (Some(format), Some(outbound)) => outbound.update(format, Rate::sent_to(format, other), ssrc),
                 (format, outbound) => {
-                    *outbound = format.map(|it| Outbound::new(now, side, it, Rate::of(it.codec, other), ssrc))
+                    *outbound = format
+                        .map(|format| Outbound::new(now, side, format, Rate::sent_to(format, other), ssrc))
                 }
             }
         }

@@ -58,7 +58,7 @@ impl Outbound {
 
     /// Applies a new format. Another clock rate needs another SSRC (RFC 7160 §4.1).
     pub fn update(&mut self, format: &AudioFormat, rate: Rate, ssrc: u32) {
-        if (format.codec, rate) != (self.format.codec, self.rate) {
+        if (format.codec, format.opus, rate) != (self.format.codec, self.format.opus, self.rate) {
             self.encoder = None;
             self.rate = rate;
             self.pending.clear();
@@ -154,7 +154,10 @@ impl Outbound {
 
     /// The samples of one packet. Opus has frames of 10, 20, 40 and 60 ms for speech (RFC 6716 §2.1.4).
     fn packet_samples(&self) -> usize {
+        let is_low_rate =
+            self.format.opus.bits_per_s_max.is_some_and(|limit| limit < SHORT_FRAMES_BITS_PER_S_MIN);
         let ms = match (self.format.codec, usize::from(self.format.ptime_ms)) {
+            (AudioCodec::Opus, ..20) if is_low_rate => 20,
             (AudioCodec::Opus, ms @ 20..) => ms.min(60) / 20 * 20,
             (_, ms) => ms.clamp(10, 60) / 10 * 10,
         };
@@ -164,7 +167,9 @@ impl Outbound {
     fn send_full(&mut self, out: &mut VecDeque<Generated>) {
         let length = self.packet_samples();
         for frame in self.pending.chunks_exact(length) {
-            let encoder = self.encoder.get_or_insert_with(|| Encoder::new(self.format.codec, self.rate));
+            let encoder = self.encoder.get_or_insert_with(|| {
+                Encoder::with_parameters(self.format.codec, self.rate, self.format.opus)
+            });
             let bytes = self.source.packet(self.format.payload, None, |bytes| encoder.encode(frame, bytes));
             self.source.advance((length * 8 / self.rate.per_ms()) as u32);
             out.push_back(Generated { side: self.side, component: Component::Rtp, to: None, bytes });
@@ -225,3 +230,5 @@ impl Outbound {
 const VOLUME: u8 = 10;
 /// A peer's SDP may give any clock rate, and each segment of an event costs packets.
 const CLOCK_RATE_MAX: u32 = 192_000;
+/// Opus can't keep to a lower limit with frames of 10 ms.
+const SHORT_FRAMES_BITS_PER_S_MIN: u32 = 12_000;

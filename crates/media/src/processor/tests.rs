@@ -16,6 +16,7 @@ fn format(codec: AudioCodec, payload: u8, ptime_ms: u16) -> AudioFormat {
         codec,
         payload,
         ptime_ms,
+        opus: env::OpusParameters::default(),
         received: vec![(payload, codec)],
         received_events: vec![events],
         digits: DigitMethod::Events(events),
@@ -117,6 +118,43 @@ fn a_long_digit_is_sent_in_segments_at_the_other_clock() {
         }
     }
     assert_eq!(finals, [[(0, 0xFFFF, false); 3], [(65_535, 30_465, true); 3]].concat());
+}
+
+#[test]
+fn opus_follows_the_parameters_of_each_new_sdp() {
+    let audio = |fmtp: &str| Audio {
+        ingress: Some(format(AudioCodec::G722, 9, 20)),
+        egress: Some(AudioFormat {
+            opus: env::OpusParameters::parse(fmtp),
+            ..format(AudioCodec::Opus, 111, 20)
+        }),
+        is_transcoded: true,
+        seed: 1,
+    };
+    let mut processor = Processor::new(Instant::ZERO, audio(""));
+    // Configuration 9 is wideband SILK, and 1 is narrowband (RFC 6716 §3.1).
+    let cases =
+        [("cbr=1", 9, 70), ("cbr=1;maxaveragebitrate=16000", 9, 40), ("cbr=1; maxplaybackrate=8000", 1, 50)];
+    for (n, (fmtp, configuration, length)) in (0..).zip(cases) {
+        processor.update(Instant::ZERO + TICK * n.into(), audio(fmtp));
+        let sent = step(&mut processor, CALLER, (n, u32::from(n) * 160), 9, &[0x55; 160]);
+        let packet = sent.iter().find(|packet| packet.component == Component::Rtp).expect("audio");
+        assert_eq!((packet.bytes[12] >> 3, packet.bytes.len() - 12), (configuration, length), "{fmtp}");
+    }
+}
+
+#[test]
+fn opus_at_a_low_bit_rate_has_no_frames_of_ten_milliseconds() {
+    for (fmtp, packets) in [("maxaveragebitrate=12000", 20), ("maxaveragebitrate=8000", 10)] {
+        let callee =
+            AudioFormat { opus: env::OpusParameters::parse(fmtp), ..format(AudioCodec::Opus, 111, 10) };
+        let sent = speak(&mut processor(callee), 0..10);
+        assert_eq!(
+            sent.iter().filter(|packet| packet.component == Component::Rtp).count(),
+            packets,
+            "{fmtp}"
+        );
+    }
 }
 
 #[test]

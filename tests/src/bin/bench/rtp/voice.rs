@@ -23,6 +23,7 @@ pub fn format(codec: AudioCodec) -> AudioFormat {
         codec,
         payload,
         ptime_ms: 20,
+        opus: env::OpusParameters::default(),
         received,
         received_events,
         digits: DigitMethod::Tones,
