@@ -102,6 +102,17 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: the nodes' clocks differ; see banyan node status"
+      - alert: BanyanRecordingNeedsAttention
+        expr: banyan_health{of="recording"} > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: recordings don't reach their storage, or the spool is filling; see banyan node status"
+      - alert: BanyanRecordingLosesAudio
+        expr: increase(banyan_recording_lost_milliseconds_total[10m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: recorded audio could not be spooled, and is lost; see banyan node status"
       - alert: BanyanRetentionFails
         expr: banyan_recording_retention_failures > 0
         for: 1h

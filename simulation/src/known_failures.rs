@@ -50,14 +50,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
-        name: "hanging-store-loses-audio",
-        plans: &["hanging-store-loses-audio"],
-        invariant: "I-68",
-        texts: &["File is incomplete after an outage that no event reports"],
-        circumstances: &[],
-        faults: &[],
-    },
-    KnownFailure {
         name: "direct-call-refuses-join",
         plans: &["direct-call-refuses-join"],
         invariant: "I-61",

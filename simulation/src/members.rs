@@ -10,7 +10,7 @@ use node::{Node, NodeConfig, NodeHandle, StartError};
 use crate::api::Api;
 use crate::disk::MemDisk;
 use crate::life::Life;
-use crate::services::Services;
+use crate::services::{MemorySpool, Services};
 use crate::time::{NodeClock, VirtualSpawn};
 use crate::world::World;
 
@@ -26,6 +26,7 @@ struct NodeSetup {
     links: SocketAddr,
     clock: Arc<NodeClock>,
     disk: MemDisk,
+    spool: MemorySpool,
     life: Arc<Life>,
     /// `None` while it is down or starts.
     handle: Option<NodeHandle>,
@@ -50,6 +51,7 @@ impl NodeSetup {
             clock,
             life,
             disk: MemDisk::default(),
+            spool: world.services.new_spool(),
             handle: None,
             is_held: false,
             services: world.services.clone(),
@@ -60,13 +62,13 @@ impl NodeSetup {
     /// Starts the process of its present life.
     fn start(&mut self, world: &mut World) -> Starting {
         self.api = OnceLock::new();
-        self.config.recordings = Some(self.services.open_recordings());
+        self.config.recordings = Some(self.services.open_recordings(self.config.id.0, &self.spool));
         let seams = world.node_by(self.clock.clone(), &self.life, &self.disk, Some(self.links), &self.config);
         Box::pin(Node::start(seams, self.config.clone()))
     }
 
     fn started(&mut self, handle: NodeHandle) {
-        self.services.start_assembly(&self.spawn(), &handle);
+        self.services.start_tending(&self.spawn(), &handle);
         self.handle = Some(handle);
     }
 
@@ -141,6 +143,13 @@ impl Members {
     /// The present, last or next life of a node.
     pub fn life(&self, node: u64) -> Option<&Arc<Life>> {
         self.seats.get(&node).map(|seat| &seat.life)
+    }
+
+    /// Empties the spool of a node that is down, as the loss of its disk does.
+    pub fn wipe_spool(&mut self, node: u64) {
+        if let Some(seat) = self.seats.get_mut(&node) {
+            seat.spool = seat.services.new_spool();
+        }
     }
 
     /// The disk of a node, as its present life sees it.

@@ -13,6 +13,7 @@ mod balances;
 mod blocking;
 mod blocklists;
 mod bots;
+mod byte_range;
 mod cdrs;
 mod certificates;
 mod connections;

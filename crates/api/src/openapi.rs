@@ -352,9 +352,15 @@ impl Document {
         self.add("get", "/v1/queues", "list_queues", "the queues that have callers")
             .answers::<crate::queues::QueueList>()
             .done();
-        self.add("get", "/v1/recordings/{id}", "get_recording", "a call's recording, as WAV or Ogg Opus")
-            .gives_file("audio/wav")
-            .done();
+        self.add(
+            "get",
+            "/v1/recordings/{id}",
+            "get_recording",
+            "a call's recording, as WAV or Ogg Opus; takes `Range`",
+        )
+        .query::<crate::recordings::RecordingQuery>()
+        .gives_file("audio/wav")
+        .done();
         let key = "the key that signs a trunk's look-ups";
         self.add("get", "/v1/trunks/{name}/lookup-key", "get_lookup_key", key)
             .answers::<crate::queues::LookupKey>()

@@ -71,6 +71,16 @@ impl Problem {
         Problem::new(StatusCode::NOT_FOUND, "not found", detail)
     }
 
+    /// Whether it is a 404.
+    pub(crate) fn is_not_found(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND
+    }
+
+    /// 416.
+    pub(crate) fn unsatisfiable(detail: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::RANGE_NOT_SATISFIABLE, "range not satisfiable", detail)
+    }
+
     /// 409: the state of the cluster forbids it.
     pub(crate) fn conflict(detail: impl Into<String>) -> Problem {
         Problem::new(StatusCode::CONFLICT, "conflict", detail)

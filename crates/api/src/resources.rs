@@ -366,6 +366,7 @@ pub(crate) async fn put_all(
         let mut report = report(&applied, &before, &set, dry_run);
         report.warnings.extend(conflicts);
         report.warnings.extend(set.kept_key_warnings(version));
+        report.warnings.extend(crate::recordings::missing_storage_warning(node, &set.resources));
         return Ok(Json(report));
     }
     Err(busy())

@@ -1,6 +1,4 @@
-//! Joins the parts of a recording to one WAV or Ogg Opus file. A gap becomes silence.
-//!
-//! A part is `parts/NAME/OFFSET-FRAMES`, with `~` for each `/` of the name. It holds stereo frames of 16 bits at 8 kHz.
+//! Writes the WAV or Ogg Opus file of a recording.
 
 use std::io::{self, BufWriter, Read, Seek, Write};
 use std::path::Path;
@@ -8,102 +6,139 @@ use std::path::Path;
 use codec::StereoOpus;
 use ogg::{PacketWriteEndInfo, PacketWriter};
 
-use crate::names::span_of;
-use crate::retention::Deletion;
+use crate::audio::{Audio, FRAME_BYTES, Source, Span, WAVE_HEADER_BYTES};
+use crate::names::{final_name, folder_of, late_name, span_of};
+use crate::spool::{Segment, Spool};
 use crate::store::Store;
 
-pub(crate) const FRAME_BYTES: usize = 4;
-pub(crate) const PARTS: &str = "parts/";
-
-pub(crate) fn folder_of(name: &str) -> String {
-    format!("{PARTS}{}/", name.replace('/', "~"))
+/// The assembly of one recording.
+pub(crate) struct Assembly<'a> {
+    pub store: &'a dyn Store,
+    pub spool: &'a dyn Spool,
+    /// The directory for an Opus file that is being encoded. Without one, that happens in memory.
+    pub scratch: Option<&'a Path>,
+    pub name: &'a str,
 }
 
-pub(crate) struct Part {
-    offset: u64,
-    frames: u64,
-    name: String,
-}
-
-impl Part {
-    /// Those of a recording, in order.
-    pub fn all(store: &dyn Store, recording: &str) -> io::Result<Vec<Part>> {
-        let read = |name: String| {
-            let (offset, frames) = span_of(&name)?;
-            (offset.max(frames) < FRAMES_MAX).then_some(Part { offset, frames, name })
-        };
-        let mut parts: Vec<Part> = store.list(&folder_of(recording))?.into_iter().filter_map(read).collect();
-        parts.sort_by_key(|it| it.offset);
-        Ok(parts)
+impl Assembly<'_> {
+    /// Stores the file, and deletes the parts that are in it. Two nodes may do this at once: one that misses a part fails.
+    ///
+    /// Another node may have written the file without audio that had to wait in this node's spool. That audio is added to a WAV
+    /// file. An Opus file would have to be encoded twice, so if this node `is_late`, its audio becomes a second file.
+    pub fn run(&self, segments: &[Segment], is_late: bool) -> io::Result<()> {
+        let mut names = self.store.list(&folder_of(self.name))?;
+        let spans = Span::all(&names, segments);
+        if let Some(first) = spans.first() {
+            match (self.store.length(self.name)?, self.name.ends_with(".opus")) {
+                (None, false) => self.store_wave(&spans)?,
+                (None, true) => self.store_opus(self.name, &spans)?,
+                (Some(length), false) => self.complete_wave(length, &spans)?,
+                (Some(_), true) if is_late => {
+                    let name = late_name(self.name, first.frames.start);
+                    self.store_opus(&name, &spans)?;
+                    tracing::warn!(
+                        file = name,
+                        "audio that reached the storage after its recording has a file of its own"
+                    );
+                }
+                (Some(_), true) => {}
+            }
+        }
+        names.retain(|name| span_of(&final_name(name)).is_some());
+        if !names.is_empty()
+            && let Err(error) = self.store.delete_all(&names)
+        {
+            tracing::warn!(recording = self.name, %error, "parts can't be deleted; check the storage's permissions");
+        }
+        Ok(())
     }
 
-    pub const fn end(&self) -> u64 {
-        self.offset + self.frames
+    fn store_wave(&self, spans: &[Span]) -> io::Result<()> {
+        let frames = Span::end_of(spans);
+        let mut file = io::Cursor::new(wave_header(frames)).chain(Audio::new(self.store, self.spool, spans));
+        self.store.put(self.name, &mut file, WAVE_HEADER_BYTES + frames * FRAME_BYTES)
     }
-}
 
-/// Writes the file unless it exists, and then deletes the parts. Two nodes may do this at once: one that misses a part gives up.
-pub(crate) fn assemble(store: &dyn Store, name: &str, scratch: Option<&Path>) -> io::Result<()> {
-    let parts = Part::all(store, name)?;
-    if !parts.is_empty() && store.get(name)?.is_none() {
-        match scratch {
-            Some(directory) => store_file(store, name, &parts, tempfile::tempfile_in(directory)?)?,
-            None => store_file(store, name, &parts, io::Cursor::new(Vec::new()))?,
+    /// Writes the existing file of `length` bytes again, unless it has all of these spans.
+    fn complete_wave(&self, length: u64, spans: &[Span]) -> io::Result<()> {
+        let frames = length.saturating_sub(WAVE_HEADER_BYTES) / FRAME_BYTES;
+        if self.has_all(frames, spans)? {
+            return Ok(());
+        }
+        let mut merged = Vec::new();
+        let mut position = 0;
+        for span in spans.iter().map(Some).chain([None]) {
+            let gap_end = span.map_or(frames, |span| span.frames.start.min(frames));
+            while position < gap_end {
+                let end = gap_end.min(position + Segment::FRAMES_MAX);
+                merged.push(Span { frames: position..end, source: Source::Wave(self.name.to_owned()) });
+                position = end;
+            }
+            if let Some(span) = span {
+                position = position.max(span.frames.end);
+                merged.push(span.clone());
+            }
+        }
+        self.store_wave(&merged)
+    }
+
+    fn has_all(&self, frames: u64, spans: &[Span]) -> io::Result<bool> {
+        for span in spans {
+            let stored = Span { frames: span.frames.clone(), source: Source::Wave(self.name.to_owned()) };
+            if span.frames.end > frames
+                || !stored.read(self.store, self.spool)?.starts_with(&span.read(self.store, self.spool)?)
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn store_opus(&self, name: &str, spans: &[Span]) -> io::Result<()> {
+        match self.scratch {
+            Some(directory) => self.encode_and_store(name, spans, tempfile::tempfile_in(directory)?),
+            None => self.encode_and_store(name, spans, io::Cursor::new(Vec::new())),
         }
     }
-    Deletion::new(store).delete_parts(&folder_of(name));
-    Ok(())
+
+    fn encode_and_store(
+        &self,
+        name: &str,
+        spans: &[Span],
+        mut file: impl Read + Write + Seek,
+    ) -> io::Result<()> {
+        let mut out = BufWriter::new(&mut file);
+        let mut opus = OggOpus::new(&mut out)?;
+        io::copy(&mut Audio::new(self.store, self.spool, spans), &mut opus)?;
+        opus.finish(Span::end_of(spans))?;
+        out.into_inner().map_err(io::IntoInnerError::into_error)?;
+        let length = file.stream_position()?;
+        file.rewind()?;
+        self.store.put(name, &mut file, length)
+    }
 }
 
-/// The audio in the stored parts of a recording, as it goes into the file: stereo frames of 16 bits, little-endian.
+/// The audio that is waiting for a recording's file, in the storage and in a spool: stereo frames of 16 bits, little-endian.
 ///
 /// # Errors
-/// The storage fails.
-pub fn join_parts(store: &dyn Store, name: &str) -> io::Result<Vec<u8>> {
+/// The storage or the spool fails.
+pub fn unassembled_audio(store: &dyn Store, spool: &dyn Spool, name: &str) -> io::Result<Vec<u8>> {
+    let mut segments = Vec::new();
+    for (file, length) in spool.list()? {
+        if let Some((recording, _, segment)) = Segment::recover(file, length)
+            && recording == name
+        {
+            segments.push(segment);
+        }
+    }
+    let spans = Span::all(&store.list(&folder_of(name))?, &segments);
     let mut audio = Vec::new();
-    join(store, &Part::all(store, name)?, &mut audio)?;
+    Audio::new(store, spool, &spans).read_to_end(&mut audio)?;
     Ok(audio)
 }
 
-fn store_file(
-    store: &dyn Store,
-    name: &str,
-    parts: &[Part],
-    mut file: impl Read + Write + Seek,
-) -> io::Result<()> {
-    let frames = parts.iter().map(Part::end).max().unwrap_or(0);
-    let mut out = BufWriter::new(&mut file);
-    if name.ends_with(".opus") {
-        let mut opus = OggOpus::new(&mut out)?;
-        join(store, parts, &mut opus)?;
-        opus.finish(frames)?;
-    } else {
-        out.write_all(&wave_header(frames))?;
-        join(store, parts, &mut out)?;
-    }
-    out.into_inner().map_err(io::IntoInnerError::into_error)?;
-    let length = file.stream_position()?;
-    file.rewind()?;
-    store.put(name, &mut file, length)
-}
-
-fn join(store: &dyn Store, parts: &[Part], out: &mut dyn Write) -> io::Result<()> {
-    let (mut position, bytes) = (0, |frames: u64| frames * FRAME_BYTES as u64);
-    for part in parts {
-        let (mut body, _) = store.get(&part.name)?.ok_or(io::ErrorKind::NotFound)?;
-        io::copy(&mut io::repeat(0).take(bytes(part.offset.saturating_sub(position))), out)?;
-        io::copy(&mut body.by_ref().take(bytes(position.saturating_sub(part.offset))), &mut io::sink())?;
-        io::copy(
-            &mut body.chain(io::repeat(0)).take(bytes(part.end().saturating_sub(position.max(part.offset)))),
-            out,
-        )?;
-        position = position.max(part.end());
-    }
-    Ok(())
-}
-
 fn wave_header(frames: u64) -> Vec<u8> {
-    let data = u32::try_from(frames * FRAME_BYTES as u64).unwrap_or(u32::MAX - 36);
+    let data = u32::try_from(frames * FRAME_BYTES).unwrap_or(u32::MAX).min(u32::MAX - 36);
     // PCM with two channels; the rates of frames and bytes; four bytes a frame and 16 bits a sample.
     let format = [16, 0x0002_0001, 8_000, 32_000, 0x0010_0004_u32].map(u32::to_le_bytes).concat();
     [b"RIFF", &(data + 36).to_le_bytes()[..], b"WAVEfmt ", &format, b"data", &data.to_le_bytes()].concat()
@@ -171,5 +206,3 @@ impl<W: Write> Write for OggOpus<W> {
 
 /// The encoder's delay of 2.5 ms, at 48 kHz.
 const PRE_SKIP: u64 = 120;
-/// A day and a half, which a WAV file can hold.
-const FRAMES_MAX: u64 = 1 << 30;

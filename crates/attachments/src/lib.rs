@@ -3,25 +3,38 @@
 //! The relay hands over audio without waiting; every queue here is bounded. Absent by design: SIP, RTP, and the state of calls.
 
 mod assembly;
+mod audio;
+mod backlog;
+mod inputs;
+mod job;
 mod names;
+mod playback;
+mod pool;
+mod probe;
 mod recordings;
 mod retention;
+mod spool;
+mod status;
 mod store;
 pub mod stream;
-mod upload;
-mod upload_thread;
+#[cfg(test)]
+mod tests;
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use env::{Attachment, AttachmentServices, Consumer, Feedback, Hosts};
 use ipnet::IpNet;
 
-pub use assembly::join_parts;
-pub use names::recording_in;
-pub use recordings::Recordings;
-pub use store::{Bucket, Directory, Store};
-pub use upload::{Piece, Upload};
+pub use assembly::unassembled_audio;
+pub use job::{Job, Lane, Outcome};
+pub use names::{PROBES, recording_in, recording_of};
+pub use playback::{FindError, Playback, StoredFile};
+pub use pool::start_pool;
+pub use recordings::{Membership, RecordingSettings, Recordings};
+pub use spool::{Spool, SpoolDirectory};
+pub use status::Status;
+pub use store::{Bucket, BucketError, BucketSettings, Credentials, Directory, Store};
 
 /// The services of a node.
 pub struct Services {
@@ -48,8 +61,12 @@ impl AttachmentServices for Services {
     fn open(&self, attachment: &Attachment, feedback: Arc<dyn Feedback>) -> Option<Box<dyn Consumer>> {
         match attachment {
             Attachment::Stream(stream) => Some(self.streams.open(stream.clone(), feedback)),
-            Attachment::Recording(file) => upload_thread::open(self.recordings.as_ref()?, file, feedback),
+            Attachment::Recording(file) => Some(self.recordings.as_ref()?.open(file, feedback)),
             Attachment::Fork(_) => None,
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

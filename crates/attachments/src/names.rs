@@ -3,9 +3,13 @@
 use machine::WallTime;
 use trunk::Name;
 
-use crate::assembly::PARTS;
+/// The folder of the parts of all recordings.
+pub(crate) const PARTS: &str = "parts/";
 
-/// The end of the name of a file that is being written: `NAME.RANDOM.banyan-tmp`.
+/// The folder in which each node writes the object `node-ID` to test the storage.
+pub const PROBES: &str = ".banyan/";
+
+/// The end of the name of a file that is being written: `.NAME.RANDOM.banyan-tmp`.
 pub(crate) const TEMPORARY: &str = ".banyan-tmp";
 
 /// The start of the day in a name that begins with `YYYY-MM-DD/`.
@@ -26,6 +30,30 @@ pub(crate) fn call_of(name: &str) -> Option<&str> {
     (is_id && (tenant == "_provider" || Name::new(tenant).is_ok())).then_some(call)
 }
 
+/// The name of a second Opus file for audio that came too late for the first, and that begins at the frame `offset`.
+pub(crate) fn late_name(recording: &str, offset: u64) -> String {
+    format!("{}.late-{offset:012}.opus", recording.trim_end_matches(".opus"))
+}
+
+/// The recording that a file belongs to, if it has a name of `DATE/TENANT/CALL.wav`, `.opus` or `.late-OFFSET.opus`.
+pub fn recording_of(file: &str) -> Option<String> {
+    let name = match file.strip_suffix(".opus").and_then(|stem| stem.rsplit_once(".late-")) {
+        Some((stem, offset)) if offset.len() == 12 && offset.parse::<u64>().is_ok() => format!("{stem}.opus"),
+        _ => file.to_owned(),
+    };
+    call_of(&name).is_some().then_some(name)
+}
+
+/// The folder of a recording's parts.
+pub(crate) fn folder_of(recording: &str) -> String {
+    format!("{PARTS}{}/", recording.replace('/', "~"))
+}
+
+/// The name of a part.
+pub(crate) fn part_name(recording: &str, offset: u64, frames: u64) -> String {
+    format!("{}{offset:012}-{frames}", folder_of(recording))
+}
+
 /// The recording whose parts are in a folder.
 pub fn recording_in(folder: &str) -> Option<String> {
     let name = folder.strip_prefix(PARTS)?.strip_suffix('/')?.replace('~', "/");
@@ -42,6 +70,10 @@ pub(crate) fn span_of(name: &str) -> Option<(u64, u64)> {
 }
 
 /// The name that a temporary file would have got; any other name unchanged.
-pub(crate) fn final_name(name: &str) -> &str {
-    name.strip_suffix(TEMPORARY).and_then(|rest| rest.rsplit_once('.')).map_or(name, |(name, _)| name)
+pub(crate) fn final_name(name: &str) -> String {
+    match name.strip_suffix(TEMPORARY).and_then(|rest| rest.rsplit_once('.')) {
+        // Releases up to 0.4 wrote no dot before the name.
+        Some((name, _)) => name.replace("/.", "/"),
+        None => name.to_owned(),
+    }
 }

@@ -1,101 +1,345 @@
-//! The recordings of a cluster: assembles those whose calls have ended, also at a node that has died, and deletes old ones.
+//! The recordings of a node: their way from the relay through the spool to the storage.
+//!
+//! This file has no thread and no clock. `pool.rs` drives it in production, and tasks do in the simulation.
 
-use std::collections::BTreeMap;
-use std::io::{self, Read};
+use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
+use env::{AttachmentEvent, AttachmentOutput, Consumer, Feedback, FileRecording};
 use machine::{Instant, WallTime};
 
-use crate::assembly::{PARTS, assemble};
-use crate::names::{call_of, recording_in};
+use crate::assembly::Assembly;
+use crate::audio::{FRAME_BYTES, FRAMES_PER_MS, Span};
+use crate::backlog::Backlog;
+use crate::inputs::{Batch, FAILED, Inputs};
+use crate::job::{Job, Lane, Outcome, Work};
+use crate::lock;
+use crate::names::{call_of, folder_of, part_name};
+use crate::playback::Playback;
+use crate::probe::{self, Prober};
 use crate::retention::Deletion;
+use crate::spool::Spool;
+use crate::status::Status;
 use crate::store::Store;
 
-/// The storage, and the recordings that this node has to assemble.
+/// The storage, the spool, and the recordings between them.
 pub struct Recordings {
-    store: Box<dyn Store>,
-    /// The directory for a file that is being assembled.
-    scratch: Option<PathBuf>,
-    keep_days: u32,
+    store: Arc<dyn Store>,
+    spool: Box<dyn Spool>,
+    settings: RecordingSettings,
+    playback: Playback,
+    inputs: Mutex<Inputs>,
+    /// Notified when `inputs` has work.
+    audio_ready: Condvar,
+    /// Held while audio is written, so that each input's batches stay in order.
+    writer: Mutex<()>,
+    queues: Mutex<Queues>,
+    /// Notified when a lane may have a job, in the order of [`Lane::ALL`].
+    job_ready: [Condvar; 3],
+    status: Mutex<Status>,
     retention_failures: AtomicU64,
-    /// Each with the time from which it may be assembled.
-    due: Mutex<BTreeMap<String, Instant>>,
-    /// The time of the next search for parts that another node has left.
-    search_at: Mutex<Instant>,
+}
+
+struct Queues {
+    backlog: Backlog,
+    prober: Prober,
+    failed_uploads: u64,
+    /// The recordings in which the last probe has found parts.
+    unassembled: Vec<String>,
+}
+
+/// What the node file says about recordings, besides the storage.
+#[derive(Clone, Debug)]
+pub struct RecordingSettings {
+    /// This node's id.
+    pub node: u64,
+    /// The most that the spool may hold.
+    pub spool_bytes_max: u64,
+    /// The directory for an Opus file that is being encoded. Without one, that happens in memory.
+    pub scratch: Option<PathBuf>,
+    /// After how many days recordings are deleted; 0: never.
+    pub keep_days: u32,
+}
+
+/// The other nodes of the cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Membership {
+    /// Whether there are any, dead or alive.
+    pub is_shared: bool,
+    /// The ids of those that are alive and probe their storage.
+    pub probing: Vec<u64>,
 }
 
 impl Recordings {
     /// The interval between calls of [`Recordings::tend`].
     pub const TEND_INTERVAL: Duration = Duration::from_millis(500);
 
-    /// `keep_days` of 0 keeps them for ever. Without a `scratch` directory, files are assembled in memory.
-    pub fn new(store: Box<dyn Store>, scratch: Option<PathBuf>, keep_days: u32) -> Arc<Recordings> {
-        Arc::new(Recordings {
-            store,
-            scratch,
-            keep_days,
-            retention_failures: AtomicU64::new(0),
-            due: Mutex::default(),
-            search_at: Mutex::default(),
-        })
-    }
-
-    pub(crate) fn store(&self) -> &dyn Store {
-        &*self.store
-    }
-
-    /// A finished recording with its length.
+    /// Continues with what an earlier process has left in the spool.
     ///
     /// # Errors
-    /// The storage fails.
-    pub fn get(&self, name: &str) -> io::Result<Option<(Box<dyn Read + Send>, u64)>> {
-        self.store.get(name)
+    /// The spool can't be listed.
+    pub fn new(
+        store: Arc<dyn Store>,
+        spool: Box<dyn Spool>,
+        settings: RecordingSettings,
+    ) -> io::Result<Arc<Recordings>> {
+        let mut backlog = Backlog::recover(spool.list()?);
+        backlog.set_capacity(settings.spool_bytes_max, spool.room());
+        let queues =
+            Queues { backlog, prober: Prober::new(&*store), failed_uploads: 0, unassembled: Vec::new() };
+        Ok(Arc::new(Recordings {
+            playback: Playback::new(store.clone()),
+            store,
+            spool,
+            settings,
+            inputs: Mutex::default(),
+            audio_ready: Condvar::new(),
+            writer: Mutex::default(),
+            queues: Mutex::new(queues),
+            job_ready: Default::default(),
+            status: Mutex::default(),
+            retention_failures: AtomicU64::new(0),
+        }))
     }
 
-    /// This node has stored its last part of a recording.
-    pub(crate) fn finish(&self, name: String) {
-        self.due.lock().unwrap_or_else(PoisonError::into_inner).insert(name, Instant::ZERO);
+    /// The finished files.
+    pub const fn playback(&self) -> &Playback {
+        &self.playback
     }
 
-    /// Assembles what is due. `has_ended` tells whether the call with an id is known to be over.
-    pub fn tend(&self, now: Instant, has_ended: &dyn Fn(&str) -> bool) {
-        let mut search_at = self.search_at.lock().unwrap_or_else(PoisonError::into_inner);
-        if now >= *search_at {
-            *search_at = now + SEARCH_INTERVAL;
-            if let Err(error) = self.find_leftovers(now, has_ended) {
-                tracing::warn!(%error, "the storage of recordings can't be read; see [recording] in the node file");
+    /// The state at the last [`Recordings::tend`].
+    pub fn status(&self) -> Status {
+        lock(&self.status).clone()
+    }
+
+    /// Begins or continues a recording, without waiting. Dropping the result ends it.
+    pub fn open(self: &Arc<Self>, file: &FileRecording, feedback: Arc<dyn Feedback>) -> Box<dyn Consumer> {
+        // Threads of a low priority hold `queues`, so the threads of calls must not wait for it.
+        let input = lock(&self.inputs).open(file.clone(), feedback);
+        self.audio_ready.notify_one();
+        Box::new(OpenRecording { recordings: self.clone(), input })
+    }
+
+    /// Writes the audio that the relay has handed over to the spool.
+    pub fn spool_audio(&self) {
+        let _writer = lock(&self.writer);
+        let room = self.spool.room();
+        lock(&self.queues).backlog.set_capacity(self.settings.spool_bytes_max, room);
+        let mut inputs = lock(&self.inputs);
+        let opened = inputs.take_opened();
+        let ready = inputs.take_ready();
+        drop(inputs);
+        for (input, file) in opened {
+            lock(&self.queues).backlog.open(&file.name);
+            if !file.offset.is_zero() {
+                lock(&self.queues).backlog.find_earlier_end(&file.name, input);
+                self.wake(Lane::Parts, 1);
             }
         }
-        let is_due = |name: &String, at: &mut Instant| *at <= now && call_of(name).is_some_and(has_ended);
-        let due: Vec<_> =
-            self.due.lock().unwrap_or_else(PoisonError::into_inner).extract_if(.., is_due).collect();
-        for (name, _) in due {
-            if let Err(error) = assemble(self.store(), &name, self.scratch.as_deref()) {
-                tracing::warn!(recording = name, %error, "a recording can't be assembled yet; its parts stay");
+        for (input, recording) in ready {
+            let spooled_end = lock(&self.queues).backlog.spooled_end(&recording);
+            let batch = lock(&self.inputs).take_batch(input, spooled_end);
+            if let Some(batch) = batch {
+                self.spool_batch(&batch);
             }
+        }
+        self.report_events();
+    }
+
+    fn spool_batch(&self, batch: &Batch) {
+        for (offset, samples) in &batch.parts {
+            let frames = samples.len() as u64 / 2;
+            match self.append(&batch.recording, *offset, samples) {
+                Ok(()) => lock(&self.inputs).spooled(batch.input, *offset, frames),
+                Err(error) => {
+                    let is_new = lock(&self.inputs).lost(batch.input, frames);
+                    if is_new {
+                        tracing::error!(
+                            recording = batch.recording,
+                            %error,
+                            "audio can't be spooled and is lost; check the storage, recording.spool_mib and node.data_dir"
+                        );
+                    }
+                }
+            }
+        }
+        if batch.is_last {
+            lock(&self.inputs).remove(batch.input);
+            lock(&self.queues).backlog.close(&batch.recording);
+        }
+        let queued = lock(&self.queues).backlog.queued(Lane::Parts);
+        self.wake(Lane::Parts, queued.min(1));
+    }
+
+    fn append(&self, recording: &str, offset: u64, samples: &[i16]) -> io::Result<()> {
+        let mut bytes: Vec<u8> = samples.iter().flat_map(|sample| sample.to_le_bytes()).collect();
+        let frames = bytes.len() as u64 / FRAME_BYTES;
+        let length = frames * FRAME_BYTES;
+        bytes.truncate(length as usize);
+        let segment = lock(&self.queues).backlog.begin_append(recording, offset, length);
+        let mut segment = segment.ok_or_else(|| io::Error::other("the spool is full"))?;
+        let result = self.spool.append(&segment.file, &bytes);
+        if result.is_ok() {
+            segment.frames += frames;
+            lock(&self.queues).backlog.end_append(recording, segment, length);
+        } else if segment.frames > 0 {
+            segment.is_sealed = true;
+            lock(&self.queues).backlog.end_append(recording, segment, 0);
+        } else {
+            segment.remove(&*self.spool);
+        }
+        result
+    }
+
+    /// Checks the deadlines, queues the jobs that are due, and tells calls of delays. It waits for no disk and no storage.
+    /// `has_ended` tells whether the call with an id is known to be over.
+    pub fn tend(&self, now: Instant, membership: &Membership, has_ended: &dyn Fn(&str) -> bool) {
+        let mut queues = lock(&self.queues);
+        let Queues { backlog, prober, failed_uploads, unassembled } = &mut *queues;
+        prober.check(now, &membership.probing);
+        for recording in unassembled.drain(..) {
+            if call_of(&recording).is_some_and(has_ended) {
+                backlog.adopt(recording);
+            }
+        }
+        backlog.schedule(now, membership.is_shared, prober.recovered_at(now), has_ended);
+        let (waiting, backlog_age) = backlog.waiting(now);
+        let mut status = Status {
+            store_failure: prober.failure().map(io::Error::to_string),
+            nodes_elsewhere: prober.nodes_elsewhere(),
+            failed_uploads: *failed_uploads,
+            spool_bytes: backlog.used(),
+            spool_capacity: backlog.capacity(),
+            backlog: waiting,
+            backlog_age,
+            lost: Duration::ZERO,
+        };
+        let delayed = backlog.delayed(now);
+        // No other node could continue or play such a recording.
+        let event = if membership.is_shared && prober.was_never_mounted() {
+            FAILED
+        } else {
+            AttachmentEvent::Delayed
+        };
+        let queued = [Lane::Parts, Lane::Files].map(|lane| (lane, backlog.queued(lane)));
+        drop(queues);
+
+        let mut inputs = lock(&self.inputs);
+        let is_failing = status.store_failure.is_some();
+        let reported =
+            inputs.check(now, |recording| (is_failing || delayed.contains(recording)).then_some(event));
+        status.lost = Duration::from_millis(inputs.lost_frames / FRAMES_PER_MS);
+        drop(inputs);
+
+        *lock(&self.status) = status;
+        self.report_events();
+        for recording in reported {
+            tracing::warn!(recording, "a recording can't be stored yet, and waits in the spool");
+        }
+        self.audio_ready.notify_one();
+        self.wake(Lane::Probe, 1);
+        for (lane, jobs) in queued {
+            self.wake(lane, jobs);
         }
     }
 
-    /// Finds the parts that another node has left.
-    fn find_leftovers(&self, now: Instant, has_ended: &dyn Fn(&str) -> bool) -> io::Result<()> {
-        for folder in self.store.list(PARTS)? {
-            if let Some(name) = recording_in(&folder)
-                && call_of(&name).is_some_and(has_ended)
-            {
-                // Its own node, if that lives, may still have parts to store.
-                self.due.lock().unwrap_or_else(PoisonError::into_inner).entry(name).or_insert(now + GRACE);
+    /// The next job of a lane, unless all its threads are busy. [`Recordings::complete`] must follow.
+    pub fn poll_job(&self, now: Instant, lane: Lane) -> Option<Job> {
+        lock(&self.queues).poll(now, lane)
+    }
+
+    /// Runs a job, which waits for the storage.
+    ///
+    /// # Errors
+    /// The storage or the spool fails.
+    pub fn execute(&self, job: &Job) -> io::Result<Outcome> {
+        let store = &*self.store;
+        let spool = &*self.spool;
+        match &job.0 {
+            Work::FindEnd { recording, .. } => {
+                let end = Span::end_of(&Span::all(&store.list(&folder_of(recording))?, &[]));
+                Ok(Outcome { end, ..Outcome::default() })
             }
+            Work::StorePart { recording, segment } => {
+                let bytes = segment.read(spool)?;
+                if !bytes.is_empty() {
+                    let name = part_name(recording, segment.offset, segment.frames);
+                    store.put(&name, &mut bytes.as_slice(), bytes.len() as u64)?;
+                }
+                segment.remove(spool);
+                Ok(Outcome::default())
+            }
+            Work::Assemble { recording, segments, is_late } => {
+                let scratch = self.settings.scratch.as_deref();
+                Assembly { store, spool, scratch, name: recording }.run(segments, *is_late)?;
+                for segment in segments {
+                    segment.remove(spool);
+                }
+                Ok(Outcome::default())
+            }
+            Work::Probe(steps) => probe::run(store, self.settings.node, *steps),
         }
-        Ok(())
+    }
+
+    /// Takes the result of a job. A failed upload is repeated later, for as long as it takes.
+    pub fn complete(&self, now: Instant, job: Job, result: io::Result<Outcome>) {
+        let (lane, recording, segments) = match job.0 {
+            Work::StorePart { recording, segment } => (Lane::Parts, recording, vec![segment]),
+            Work::Assemble { recording, segments, .. } => (Lane::Files, recording, segments),
+            Work::FindEnd { input, .. } => {
+                lock(&self.queues).backlog.found_end();
+                lock(&self.inputs).set_earlier_end(input, result.map_or(0, |outcome| outcome.end));
+                return self.audio_ready.notify_one();
+            }
+            Work::Probe(steps) => {
+                let mut queues = lock(&self.queues);
+                match result {
+                    Ok(outcome) => {
+                        if queues.prober.succeeded(now, steps, &outcome.nodes) {
+                            queues.backlog.retry_all();
+                        }
+                        queues.unassembled.extend(outcome.unassembled);
+                    }
+                    Err(error) => queues.prober.failed(error),
+                }
+                return;
+            }
+        };
+        let mut queues = lock(&self.queues);
+        let Err(error) = result else { return queues.backlog.succeeded(lane, &recording, &segments) };
+        let failures = queues.backlog.failed(now, lane, &recording, segments);
+        // Another node that has just written the file is deleting the parts.
+        if lane == Lane::Files && error.kind() == io::ErrorKind::NotFound && failures == 1 {
+            return;
+        }
+        queues.failed_uploads += 1;
+        queues.prober.job_failed();
+        let is_known = queues.prober.failure().is_some();
+        drop(queues);
+        if !is_known && failures.is_power_of_two() {
+            tracing::warn!(recording, %error, "an upload has failed and will be repeated; see [recording] in the node file");
+        }
+    }
+
+    /// Whether recordings that have ended are on their way to a working storage, so that a stop should wait.
+    pub fn is_finishing(&self) -> bool {
+        let has_work = lock(&self.inputs).has_work();
+        let queues = lock(&self.queues);
+        queues.prober.failure().is_none() && (has_work || queues.backlog.is_finishing())
+    }
+
+    /// Makes the spooled audio survive a power failure.
+    pub fn sync_spool(&self) {
+        self.spool.sync();
     }
 
     /// Deletes the recordings that are older than `keep_days` at `now`.
     pub fn expire(&self, now: WallTime, has_ended: &dyn Fn(&str) -> bool) {
-        if self.keep_days > 0 {
-            let failures = Deletion::new(self.store()).expire(now, self.keep_days, has_ended);
+        if self.settings.keep_days > 0 {
+            let failures = Deletion::new(&*self.store).expire(now, self.settings.keep_days, has_ended);
             self.retention_failures.store(failures, Ordering::Relaxed);
         }
     }
@@ -103,6 +347,38 @@ impl Recordings {
     /// The number of objects and folders that the last [`Recordings::expire`] could not delete or list.
     pub fn retention_failures(&self) -> u64 {
         self.retention_failures.load(Ordering::Relaxed)
+    }
+
+    /// Blocks until there is audio for the spool, or until the next [`Recordings::tend`].
+    pub(crate) fn wait_for_audio(&self) {
+        let inputs = lock(&self.inputs);
+        if !inputs.has_work() {
+            drop(self.audio_ready.wait(inputs));
+        }
+    }
+
+    /// Blocks until a lane has a job.
+    pub(crate) fn wait_for_job(&self, lane: Lane, now: impl Fn() -> Instant) -> Job {
+        let mut queues = lock(&self.queues);
+        loop {
+            if let Some(job) = queues.poll(now(), lane) {
+                return job;
+            }
+            queues = self.job_ready[lane as usize].wait(queues).unwrap_or_else(PoisonError::into_inner);
+        }
+    }
+
+    fn wake(&self, lane: Lane, jobs: usize) {
+        for _ in 0..jobs.min(lane.threads()) {
+            self.job_ready[lane as usize].notify_one();
+        }
+    }
+
+    fn report_events(&self) {
+        let events = lock(&self.inputs).take_events();
+        for (feedback, event) in events {
+            feedback.report(event);
+        }
     }
 }
 
@@ -112,5 +388,35 @@ impl std::fmt::Debug for Recordings {
     }
 }
 
-const SEARCH_INTERVAL: Duration = Duration::from_secs(60);
-const GRACE: Duration = Duration::from_secs(60);
+impl Queues {
+    fn poll(&mut self, now: Instant, lane: Lane) -> Option<Job> {
+        let work = match lane {
+            Lane::Parts => self.backlog.poll_part(now),
+            Lane::Files => self.backlog.poll_file(now),
+            Lane::Probe => self.prober.poll(now).map(Work::Probe),
+        };
+        work.map(Job)
+    }
+}
+
+/// The relay's end of a recording.
+struct OpenRecording {
+    recordings: Arc<Recordings>,
+    input: u64,
+}
+
+impl Consumer for OpenRecording {
+    fn take(&self, output: AttachmentOutput) {
+        if let AttachmentOutput::Part { offset, samples } = output {
+            lock(&self.recordings.inputs).push(self.input, offset, samples);
+            self.recordings.audio_ready.notify_one();
+        }
+    }
+}
+
+impl Drop for OpenRecording {
+    fn drop(&mut self) {
+        lock(&self.recordings.inputs).close(self.input);
+        self.recordings.audio_ready.notify_one();
+    }
+}

@@ -4,8 +4,7 @@ use std::io;
 
 use machine::WallTime;
 
-use crate::assembly::PARTS;
-use crate::names::{call_of, day_of, final_name, recording_in, span_of};
+use crate::names::{PARTS, call_of, day_of, final_name, recording_in, recording_of, span_of};
 use crate::store::Store;
 
 /// One pass of deletions.
@@ -26,27 +25,22 @@ impl<'a> Deletion<'a> {
         let is_old = |name: &str| day_of(name).is_some_and(|day| day.0 + age_ms <= now.0);
         for day in self.list("").iter().filter(|day| is_old(day)) {
             for tenant in self.list(day).iter().filter(|name| name.ends_with('/')) {
-                self.delete_in(tenant, |name| call_of(name).is_some());
+                self.delete_in(tenant, |name| recording_of(name).is_some());
             }
         }
         for folder in self.list(PARTS) {
             if recording_in(&folder)
                 .is_some_and(|name| is_old(&name) && call_of(&name).is_some_and(has_ended))
             {
-                self.delete_parts(&folder);
+                self.delete_in(&folder, |name| span_of(name).is_some());
             }
         }
         self.failures
     }
 
-    /// Deletes the parts in the folder of one recording.
-    pub fn delete_parts(&mut self, folder: &str) {
-        self.delete_in(folder, |name| span_of(name).is_some());
-    }
-
     fn delete_in(&mut self, folder: &str, is_ours: impl Fn(&str) -> bool) {
         for name in self.list(folder) {
-            if is_ours(final_name(&name))
+            if is_ours(&final_name(&name))
                 && let Err(error) = self.store.delete(&name)
             {
                 self.fail(&name, &error);
@@ -78,9 +72,10 @@ const DAY_MS: i64 = 86_400_000;
 #[cfg(test)]
 mod tests {
     use std::io::Read;
+    use std::ops::Range;
 
     use super::*;
-    use crate::{Directory, Recordings};
+    use crate::Directory;
 
     /// A directory in which the tenant `locked` allows no deletion, and `closed` no listing.
     struct Restricted(Directory);
@@ -90,8 +85,12 @@ mod tests {
             self.0.put(name, body, length)
         }
 
-        fn get(&self, name: &str) -> io::Result<Option<(Box<dyn Read + Send>, u64)>> {
-            self.0.get(name)
+        fn length(&self, name: &str) -> io::Result<Option<u64>> {
+            self.0.length(name)
+        }
+
+        fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
+            self.0.get(name, range)
         }
 
         fn list(&self, folder: &str) -> io::Result<Vec<String>> {
@@ -114,16 +113,18 @@ mod tests {
     /// Applies a retention of 30 days on 1 March 2020, while the call `…ff` is up.
     fn check(deleted: &[&str], kept: &[&str], failures: u64) {
         let directory = tempfile::tempdir().unwrap();
-        let store = Restricted(Directory(directory.path().to_owned()));
+        let store =
+            Restricted(Directory::new(directory.path().to_owned(), directory.path().join("used"), false));
+        store.0.prepare().unwrap();
         for name in deleted.iter().chain(kept) {
             store.put(name, &mut &b"data"[..], 4).unwrap();
         }
-        let recordings = Recordings::new(Box::new(store), None, 30);
-        recordings.expire(WallTime::midnight(2020, 3, 1).unwrap(), &|call| !call.ends_with("ff"));
+        let now = WallTime::midnight(2020, 3, 1).unwrap();
+        let failed = Deletion::new(&store).expire(now, 30, &|call| !call.ends_with("ff"));
         let left: Vec<_> =
             deleted.iter().chain(kept).copied().filter(|it| directory.path().join(it).exists()).collect();
         assert_eq!(left, kept);
-        assert_eq!(recordings.retention_failures(), failures);
+        assert_eq!(failed, failures);
     }
 
     #[test]
@@ -131,13 +132,16 @@ mod tests {
         let deleted = [
             "2020-01-30/shop/00000000000000a1.wav",
             "2020-01-01/_provider/00000000000000a2.opus",
+            "2020-01-01/_provider/00000000000000a2.late-000000003200.opus",
             "2020-01-01/shop/00000000000000a3.wav.x7Yz12.banyan-tmp",
+            "2020-01-01/shop/.00000000000000a3.wav.x7Yz12.banyan-tmp",
             "parts/2020-01-01~shop~00000000000000a4.wav/000000000000-3200",
         ];
         let kept = [
             "2020-01-31/shop/00000000000000a1.wav",
             "2020-01-01/backups/billing.sql.gz",
             "2020-01-01/shop/greeting.wav",
+            "2020-01-01/shop/00000000000000a1.late-copy.opus",
             "2020-01-01/shop/00000000000000a1.wav.txt",
             "2020-01-01/shop/evidence/00000000000000a1.wav",
             "2020-01-01/legal hold/00000000000000a1.wav",

@@ -114,7 +114,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     monitor.start(node.clone(), web).await;
     let _ = seat.set(node.clone());
     watch(&node, file);
-    crate::recordings::tend(&node);
+    crate::recordings::start(&node, clock.clone())?;
     let options = sinks::Options { clock, authorities: crate::tls::system().into() };
     let traces = traces(&node, file, &options);
     let records = records(&node, file, options)?;
@@ -129,6 +129,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     systemd::ready();
     let watchdog = tokio::spawn(systemd::live());
     let result = serve(&node, &mut signals, drain).await;
+    crate::recordings::finish(&node).await;
     // Stop HTTP first, so that no request reaches a stopped node.
     drop(http);
     // A sink may be slow, and the node must not stand still for it.

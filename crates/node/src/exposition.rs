@@ -34,6 +34,7 @@ impl Parts {
         self.write_transport(&mut out);
         self.write_cluster(&mut out);
         self.write_retention(&mut out);
+        self.write_recordings(&mut out);
         self.reporter.hooks.write_metrics(&mut out);
         self.reporter.health.write_metrics(&mut out);
         self.reporter.keys.write_metrics(&mut out);
@@ -55,6 +56,42 @@ impl Parts {
             "old recordings and folders that the last pass could not delete or list",
             failures,
         );
+    }
+
+    fn write_recordings(&self, out: &mut String) {
+        let status =
+            self.site.config.recordings.as_ref().map(|recordings| recordings.status()).unwrap_or_default();
+        let is_failing = status.store_failure.is_some();
+        let gauges = [
+            (
+                "recording_store_failing",
+                "whether the last probe of the storage has failed",
+                u64::from(is_failing),
+            ),
+            (
+                "recording_spool_bytes",
+                "audio on this node's disk that the storage does not have yet",
+                status.spool_bytes,
+            ),
+            (
+                "recording_spool_capacity_bytes",
+                "the most that the spool may hold at present",
+                status.spool_capacity,
+            ),
+            ("recording_backlog", "recordings of ended calls that have no file yet", status.backlog),
+            (
+                "recording_backlog_seconds",
+                "how long the first of them has waited",
+                status.backlog_age.as_secs(),
+            ),
+        ];
+        for (name, help, value) in gauges {
+            gauge(out, name, help, value);
+        }
+        let failed = "uploads of parts and files that failed, and are repeated";
+        counter(out, "recording_uploads_failed_total", failed, status.failed_uploads);
+        let lost_ms = u64::try_from(status.lost.as_millis()).unwrap_or(u64::MAX);
+        counter(out, "recording_lost_milliseconds_total", "audio that could not be spooled", lost_ms);
     }
 
     fn write_transport(&self, out: &mut String) {

@@ -128,6 +128,32 @@ impl NodeHandle {
         self.cluster().may_send() && self.cluster().read(|state| state.live_call(id).is_none())
     }
 
+    /// The other nodes, as far as recordings depend on them.
+    pub fn recording_membership(&self) -> attachments::Membership {
+        /// Older programs don't probe their storage.
+        const PROBES_SINCE: u32 = 16;
+        let own = self.config().id;
+        self.cluster().read(|state| {
+            let others = || state.nodes().filter(|(id, _)| *id != own);
+            let probing = others().filter(|(_, node)| node.alive && node.supports >= PROBES_SINCE);
+            attachments::Membership {
+                is_shared: others().next().is_some(),
+                probing: probing.map(|(id, _)| id.0).collect(),
+            }
+        })
+    }
+
+    /// Publishes what is wrong with the storage or the spool of recordings.
+    pub fn set_recording_problems(&self, messages: Vec<String>) {
+        let aspect = crate::Aspect::Recording;
+        let problem = |message| crate::Problem { aspect, severity: crate::Severity::Urgent, message };
+        self.parts.site.health.set(
+            self.parts.site.now(),
+            aspect,
+            messages.into_iter().map(problem).collect(),
+        );
+    }
+
     /// Whether new calls are accepted.
     pub fn is_ready(&self) -> bool {
         self.parts.site.is_ready()

@@ -43,6 +43,7 @@ impl Site<'_> {
         if let Some(disk) = self.members.disk(node) {
             disk.put_back(&MemDisk::default());
         }
+        self.members.wipe_spool(node);
         self.start(node);
     }
 

@@ -3,13 +3,15 @@
 
 mod health;
 mod lookups;
+mod spool;
 mod storage;
 mod streams;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use attachments::Recordings;
+use attachments::{RecordingSettings, Recordings};
 use env::{Attachment, AttachmentServices, Consumer, Feedback};
 use media::Prompt;
 use node::{NodeConfig, NodeHandle};
@@ -20,6 +22,7 @@ use crate::time::VirtualSpawn;
 use health::Condition;
 pub use health::Health;
 use lookups::Pages;
+pub(crate) use spool::MemorySpool;
 use storage::MemoryStore;
 pub use streams::StreamPeer;
 
@@ -28,6 +31,7 @@ pub use streams::StreamPeer;
 pub struct Services {
     prompts: Mutex<BTreeMap<String, Prompt>>,
     store: MemoryStore,
+    are_spools_full: Arc<AtomicBool>,
     streams: Condition,
     connected: Mutex<VecDeque<StreamPeer>>,
     pages: Pages,
@@ -53,6 +57,11 @@ impl Services {
             Service::Streams => self.streams.set(health),
             Service::Lookups => self.pages.condition.set(health),
         }
+    }
+
+    /// Sets whether the nodes' disks have no room for their spools of recordings.
+    pub fn set_spools_full(&self, are_full: bool) {
+        self.are_spools_full.store(are_full, Ordering::Relaxed);
     }
 
     /// Puts a file with these samples of 8 kHz into the prompts folder of all nodes.
@@ -81,7 +90,7 @@ impl Services {
         self.store.recordings()
     }
 
-    /// The names of all objects in the storage: finished files, and parts.
+    /// The names of all objects in the storage: finished files and parts, without probes.
     pub fn stored_names(&self) -> Vec<String> {
         self.store.names()
     }
@@ -95,14 +104,21 @@ impl Services {
         lock(&self.prompts).get(name).cloned()
     }
 
-    /// The storage as a new process opens it.
-    pub(crate) fn open_recordings(&self) -> Arc<Recordings> {
-        Recordings::new(Box::new(self.store.clone()), None, 0)
+    /// The spool on an empty disk.
+    pub(crate) fn new_spool(&self) -> MemorySpool {
+        MemorySpool::new(self.are_spools_full.clone())
     }
 
-    /// Starts the task of a node that assembles finished recordings.
-    pub(crate) fn start_assembly(&self, spawn: &VirtualSpawn, node: &NodeHandle) {
-        storage::start_assembly(self.store.condition.clone(), spawn, node.clone());
+    /// The storage and a node's spool, as a new process opens them.
+    pub(crate) fn open_recordings(&self, node: u64, spool: &MemorySpool) -> Arc<Recordings> {
+        let settings = RecordingSettings { node, spool_bytes_max: u64::MAX, scratch: None, keep_days: 0 };
+        Recordings::new(Arc::new(self.store.beside(spool.clone())), Box::new(spool.clone()), settings)
+            .expect("a spool in memory can be listed")
+    }
+
+    /// Starts the task that watches a node's recordings.
+    pub(crate) fn start_tending(&self, spawn: &VirtualSpawn, node: &NodeHandle) {
+        storage::start_tending(self.store.condition.clone(), spawn, node.clone());
     }
 }
 

@@ -1,10 +1,11 @@
-//! The storage of recordings in memory, with the timeouts of S3. Tasks drive the production upload and assembly.
+//! The storage of recordings in memory, with the timeouts of S3. Tasks drive the production spool, uploads and probes.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-use attachments::{Bucket, Recordings, Store, Upload, join_parts, recording_in};
+use attachments::{Lane, PROBES, Recordings, Store, recording_in, recording_of, unassembled_audio};
 use bytes::Bytes;
 use env::{AttachmentOutput, Clock as _, Consumer, Feedback, FileRecording, Spawn as _};
 use node::NodeHandle;
@@ -12,6 +13,7 @@ use tokio::sync::mpsc;
 
 use super::NodeServices;
 use super::health::{Condition, Health};
+use super::spool::MemorySpool;
 use crate::network::lock;
 use crate::time::VirtualSpawn;
 
@@ -22,11 +24,18 @@ pub(super) struct MemoryStore {
     objects: Arc<Mutex<BTreeMap<String, Bytes>>>,
     /// The PCM audio of each finished file.
     finished: Arc<Mutex<BTreeMap<String, Bytes>>>,
+    /// The spool of the node that uses this handle. It has a part of the input of the Opus encoder.
+    spool: MemorySpool,
 }
 
 impl MemoryStore {
+    /// The handle for the node with this spool.
+    pub(super) fn beside(&self, spool: MemorySpool) -> MemoryStore {
+        MemoryStore { spool, ..self.clone() }
+    }
+
     pub(super) fn names(&self) -> Vec<String> {
-        lock(&self.objects).keys().cloned().collect()
+        lock(&self.objects).keys().filter(|name| !name.starts_with(PROBES)).cloned().collect()
     }
 
     pub(super) fn recordings(&self) -> BTreeMap<String, Vec<[i16; 2]>> {
@@ -35,11 +44,28 @@ impl MemoryStore {
         let folders = healthy.list("parts/").expect("a healthy store can be read");
         for name in folders.iter().filter_map(|folder| recording_in(folder)) {
             all.entry(name).or_insert_with_key(|name| {
-                join_parts(&healthy, name).expect("a healthy store can be read").into()
+                unassembled_audio(&healthy, &self.spool, name).expect("a healthy store can be read").into()
             });
         }
         let frame = |&[a, b, c, d]: &[u8; 4]| [i16::from_le_bytes([a, b]), i16::from_le_bytes([c, d])];
         all.into_iter().map(|(name, audio)| (name, audio.as_chunks().0.iter().map(frame).collect())).collect()
+    }
+
+    /// Keeps the encoder's input for an Opus file. That of a second, late file fills the silence of the first.
+    fn keep_opus_input(&self, file: &str) -> io::Result<()> {
+        let name = recording_of(file).expect("only recordings are stored as Opus");
+        let mut audio = unassembled_audio(self, &self.spool, &name)?;
+        let mut finished = lock(&self.finished);
+        if let Some(first) = finished.get(&name).filter(|first| name != file && !first.is_empty()) {
+            audio.resize(audio.len().max(first.len()), 0);
+            for (frame, earlier) in audio.chunks_mut(4).zip(first.chunks(4)) {
+                if earlier != [0; 4] {
+                    frame.copy_from_slice(earlier);
+                }
+            }
+        }
+        finished.insert(name, audio.into());
+        Ok(())
     }
 
     fn check_health(&self) -> io::Result<()> {
@@ -61,17 +87,23 @@ impl Store for MemoryStore {
         if name.ends_with(".wav") {
             lock(&self.finished).insert(name.to_owned(), bytes.slice(WAVE_HEADER_BYTES..));
         } else if name.ends_with(".opus") {
-            lock(&self.finished).insert(name.to_owned(), join_parts(self, name)?.into());
+            self.keep_opus_input(name)?;
         }
         lock(&self.objects).insert(name.to_owned(), bytes);
         Ok(())
     }
 
-    fn get(&self, name: &str) -> io::Result<Option<(Box<dyn Read + Send>, u64)>> {
+    fn length(&self, name: &str) -> io::Result<Option<u64>> {
         self.check_health()?;
-        let Some(bytes) = lock(&self.objects).get(name).cloned() else { return Ok(None) };
+        Ok(lock(&self.objects).get(name).map(|bytes| bytes.len() as u64))
+    }
+
+    fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
+        self.check_health()?;
+        let bytes = lock(&self.objects).get(name).cloned().ok_or(io::ErrorKind::NotFound)?;
         let length = bytes.len() as u64;
-        Ok(Some((Box::new(io::Cursor::new(bytes)), length)))
+        let range = range.unwrap_or(0..length);
+        Ok(bytes[range.start.min(length) as usize..range.end.min(length) as usize].to_vec())
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
@@ -90,56 +122,79 @@ impl Store for MemoryStore {
     }
 }
 
-/// Starts the upload of a recording.
+/// Runs the work of a node's recordings in tasks, as the pool of threads does in production.
+#[derive(Clone)]
+struct Driver {
+    recordings: Arc<Recordings>,
+    condition: Condition,
+    spawn: VirtualSpawn,
+}
+
+impl Driver {
+    /// Spools the audio that is waiting, and starts the jobs that are due. A whole job takes the time of one request.
+    fn advance(&self) {
+        self.recordings.spool_audio();
+        for lane in Lane::ALL {
+            while let Some(job) = self.recordings.poll_job(self.spawn.clock.now(), lane) {
+                let driver = self.clone();
+                let task = async move {
+                    let response = driver.condition.respond(job.timeout()).await;
+                    let result = response.and_then(|()| driver.recordings.execute(&job));
+                    driver.recordings.complete(driver.spawn.clock.now(), job, result);
+                    driver.advance();
+                };
+                self.spawn.spawn("recording", Box::pin(task));
+            }
+        }
+    }
+}
+
+/// Opens a recording.
 pub(super) fn open(
     node: &NodeServices,
     file: &FileRecording,
     feedback: Arc<dyn Feedback>,
 ) -> Option<Box<dyn Consumer>> {
     let recordings = node.recordings.clone()?;
-    let store = node.services.store.clone();
-    let clock = node.spawn.clock.clone();
-    let (sender, mut parts) = mpsc::channel(Upload::QUEUED_MAX);
-    let mut upload = Upload::new(file.clone(), feedback);
+    let consumer = recordings.open(file, feedback);
+    let driver =
+        Driver { recordings, condition: node.services.store.condition.clone(), spawn: node.spawn.clone() };
+    let (wake, mut woken) = mpsc::channel(1);
     let task = async move {
-        if upload.is_continued() && store.condition.respond(Bucket::put_timeout(0)).await.is_ok() {
-            upload.read_earlier_parts(&store);
+        driver.advance();
+        while woken.recv().await.is_some() {
+            driver.advance();
         }
-        while let Some(first) = parts.recv().await {
-            upload.push(first);
-            while let Some(piece) = upload.poll_piece(clock.now(), || parts.try_recv().ok()) {
-                let response = store.condition.respond(Bucket::put_timeout(piece.length())).await;
-                let result = response.and_then(|()| piece.put(&store));
-                if let Some(pause) = upload.handle_result(clock.now(), piece, result) {
-                    tokio::time::sleep(pause).await;
-                }
-            }
-        }
-        upload.finish(&recordings);
+        driver.advance();
     };
     node.spawn.spawn("recording", Box::pin(task));
-    Some(Box::new(Queue(sender)))
+    Some(Box::new(Waking { consumer, wake }))
 }
 
-struct Queue(mpsc::Sender<AttachmentOutput>);
+/// Wakes the driver for each part, and at the end.
+struct Waking {
+    consumer: Box<dyn Consumer>,
+    wake: mpsc::Sender<()>,
+}
 
-impl Consumer for Queue {
+impl Consumer for Waking {
     fn take(&self, output: AttachmentOutput) {
-        // The upload reports a part that finds no room as a gap.
-        let _ = self.0.try_send(output);
+        self.consumer.take(output);
+        // If the channel is full, the driver is awake already.
+        let _ = self.wake.try_send(());
     }
 }
 
-/// Starts the task that assembles recordings. A whole round takes the time of one request.
-pub(super) fn start_assembly(condition: Condition, spawn: &VirtualSpawn, node: NodeHandle) {
+/// Starts the task that watches a node's recordings and its storage.
+pub(super) fn start_tending(condition: Condition, spawn: &VirtualSpawn, node: NodeHandle) {
     let Some(recordings) = node.config().recordings.clone() else { return };
-    let clock = spawn.clock.clone();
+    let driver = Driver { recordings, condition, spawn: spawn.clone() };
     let task = async move {
         loop {
+            let now = driver.spawn.clock.now();
+            driver.recordings.tend(now, &node.recording_membership(), &|id| node.has_call_ended(id));
+            driver.advance();
             tokio::time::sleep(Recordings::TEND_INTERVAL).await;
-            // The store itself returns the error to the assembly.
-            let _ = condition.respond(Bucket::put_timeout(0)).await;
-            recordings.tend(clock.now(), &|id| node.has_call_ended(id));
         }
     };
     spawn.spawn("recordings", Box::pin(task));

@@ -120,7 +120,12 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         &["directory", "keep_days", "playback"],
         "t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention",
     ),
-    ("[recording]", &["s3", "s3_region", "s3_key_file"], "t70_a_recording_in_s3_is_one_file_after_a_restart"),
+    ("[recording]", &["s3", "s3_key_file"], "t70_a_recording_in_s3_is_one_file_after_a_restart"),
+    (
+        "[recording]",
+        &["s3_region", "s3_role", "s3_prefix", "s3_encryption", "s3_checksum", "spool_mib"],
+        "t30_the_node_file_sets_the_region_role_prefix_encryption_checksum_and_spool_of_recordings",
+    ),
     ("[overload]", &["calls", "unanswered_calls"], "t50_a_node_sheds_calls_above_the_thresholds_of_its_file"),
     (
         "[overload]",

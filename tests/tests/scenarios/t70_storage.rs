@@ -48,10 +48,11 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     let record = node.settle(1).remove(0);
     assert!(record.0["events"].to_string().contains("recording-gap:"), "{}", record.0);
     let objects = || http::get(s3, "/calls").map(|it| it.body).unwrap_or_default();
-    wait::until("the parts have become a file", || {
-        objects().matches("<Key>").count() == 1 && !objects().contains("parts/")
+    wait::until("the spool has become a file", || {
+        let objects = objects().replace("<Key>.banyan/", "");
+        objects.matches("<Key>").count() == 1 && !objects.contains("parts/")
     });
     let played = http::get(node.http(), &format!("/v1/recordings/{}", record.text("id"))).expect("an answer");
     assert!(played.body.starts_with("OggS"), "{}", played.status);
-    assert!(moto.output().contains("eu-west-1"), "the signature names the region");
+    assert!(!moto.output().contains("PUT /calls/parts/"), "a single node stores no parts");
 }

@@ -57,11 +57,13 @@ pub enum Aspect {
     Clock,
     /// Certificates and secrets.
     Keys,
+    /// The storage and the spool of recordings.
+    Recording,
 }
 
 impl Aspect {
     /// All of them.
-    pub const ALL: [Aspect; 7] = [
+    pub const ALL: [Aspect; 8] = [
         Aspect::Interface,
         Aspect::Reachability,
         Aspect::Disk,
@@ -69,6 +71,7 @@ impl Aspect {
         Aspect::Memory,
         Aspect::Clock,
         Aspect::Keys,
+        Aspect::Recording,
     ];
 
     /// Its name in metrics and in the API.
@@ -81,6 +84,7 @@ impl Aspect {
             Aspect::Memory => "memory",
             Aspect::Clock => "clock",
             Aspect::Keys => "keys",
+            Aspect::Recording => "recording",
         }
     }
 }

@@ -32,32 +32,68 @@ fn an_outage_of_three_seconds_loses_no_audio() {
 }
 
 #[test]
-fn a_long_outage_leaves_a_reported_gap_and_the_call_continues() {
+fn a_long_outage_loses_no_audio_and_ends_no_call() {
     for health in [Health::Failing, Health::Hanging] {
-        let ladder = cluster("recording.file = 'wav'");
+        let ladder = cluster("recording = { file = 'wav', required = true }");
         let [caller, agent] = connect(&ladder);
         caller.sends_tone(FIRST_HERTZ, 1_000).receives_nothing(1);
         ladder.services().set_health(Service::Storage, health);
         assert_two_way_audio(caller, agent);
-        ladder.wait(seconds(5));
+        caller.receives_nothing(20).sends_tone(SECOND_HERTZ, 1_000).hangs_up_on(agent);
+        assert!(ladder.recordings(".wav").is_empty(), "{health:?}");
         ladder.services().set_health(Service::Storage, Health::Good);
-        caller.sends_tone(SECOND_HERTZ, 1_000).receives_nothing(6).hangs_up_on(agent);
+        ladder.wait(seconds(20));
 
-        assert_eq!(events(&ladder, "recording-failed:"), ["storage"], "{health:?}");
-        assert_eq!(events(&ladder, "recording-gap:").len(), 1, "{health:?}");
-        ladder.recording(".wav")[0].has(FIRST_HERTZ, 900).lacks(CALLER_HERTZ).has(SECOND_HERTZ, 900);
+        assert_eq!(events(&ladder, "recording-"), ["delayed"], "{health:?}");
+        ladder.recording(".wav")[0].has(FIRST_HERTZ, 900).has(CALLER_HERTZ, 900).has(SECOND_HERTZ, 900);
     }
 }
 
 #[test]
-fn a_long_outage_ends_a_call_that_requires_its_recording() {
-    for health in [Health::Failing, Health::Hanging] {
-        let ladder = cluster("recording = { file = 'wav', required = true }");
-        ladder.services().set_health(Service::Storage, health);
+fn a_full_spool_leaves_a_reported_gap_and_the_call_continues() {
+    let ladder = cluster("recording.file = 'wav'");
+    let [caller, agent] = connect(&ladder);
+    caller.sends_tone(FIRST_HERTZ, 1_000).receives_nothing(1);
+    ladder.services().set_spools_full(true);
+    assert_two_way_audio(caller, agent);
+    ladder.wait(seconds(1));
+    ladder.services().set_spools_full(false);
+    caller.sends_tone(SECOND_HERTZ, 1_000).receives_nothing(1).hangs_up_on(agent);
+
+    assert_eq!(events(&ladder, "recording-failed:"), ["storage"]);
+    assert_eq!(events(&ladder, "recording-gap:").len(), 1);
+    ladder.recording(".wav")[0].has(FIRST_HERTZ, 900).lacks(CALLER_HERTZ).has(SECOND_HERTZ, 900);
+}
+
+#[test]
+fn a_full_spool_ends_a_call_that_requires_its_recording() {
+    let ladder = cluster("recording = { file = 'wav', required = true }");
+    let [caller, agent] = connect(&ladder);
+    caller.receives_nothing(1);
+    ladder.services().set_spools_full(true);
+    caller.receives("BYE").responds(200);
+    agent.receives("BYE").responds(200);
+    assert_eq!(events(&ladder, "recording-failed:"), ["storage"]);
+}
+
+#[test]
+fn the_spool_of_a_dead_node_completes_the_file_after_its_restart() {
+    for format in ["wav", "opus"] {
+        let ladder = cluster(&format!("recording.file = '{format}'"));
+        ladder.services().set_health(Service::Storage, Health::Failing);
         let [caller, agent] = connect(&ladder);
-        caller.receives_nothing(5).receives("BYE").responds(200);
-        agent.receives("BYE").responds(200);
-        assert_eq!(events(&ladder, "recording-failed:"), ["storage"], "{health:?}");
+        caller.sends_tone(FIRST_HERTZ, 1_000).receives_nothing(3);
+        let first = ladder.holder();
+        ladder.take_over();
+        ladder.services().set_health(Service::Storage, Health::Good);
+        caller.sends_tone(SECOND_HERTZ, 1_000).receives_nothing(6).hangs_up_on(agent);
+        ladder.recording(format)[0].lacks(FIRST_HERTZ).has(SECOND_HERTZ, 900);
+
+        ladder.restart(first);
+        ladder.wait(seconds(10));
+        ladder.recording(format)[0].has(FIRST_HERTZ, 900).has(SECOND_HERTZ, 900);
+        let names = ladder.services().stored_names();
+        assert_eq!(names.len(), if format == "wav" { 1 } else { 2 }, "{names:?}");
     }
 }
 

@@ -1,0 +1,344 @@
+//! The recordings that have no file yet: what the spool holds of each, and which job is next. It does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use machine::Instant;
+
+use crate::audio::FRAMES_PER_MS;
+use crate::job::{Lane, Work};
+use crate::names::call_of;
+use crate::spool::Segment;
+
+/// The queue of uploads. After a restart it is rebuilt from the spool's files.
+#[derive(Default)]
+pub(crate) struct Backlog {
+    entries: BTreeMap<String, Entry>,
+    /// Continued recordings whose earlier parts are to be listed, each with its input.
+    continued: VecDeque<(String, u64)>,
+    parts_due: VecDeque<String>,
+    files_due: VecDeque<String>,
+    /// The number of running jobs in [`Lane::Parts`].
+    parts_running: usize,
+    /// The same for [`Lane::Files`].
+    files_running: usize,
+    last_segment: u64,
+    /// Whether another node could take over the calls.
+    is_shared: bool,
+    /// The bytes in the spool.
+    used: u64,
+    /// The most that the spool may hold at present.
+    capacity: u64,
+}
+
+#[derive(Default)]
+struct Entry {
+    /// In order, except those that a job or the spool's writer has taken.
+    segments: VecDeque<Segment>,
+    /// The frame after the last one that this node has spooled.
+    end: u64,
+    open_inputs: u32,
+    activity: Activity,
+    /// The number of jobs that have failed since the last success.
+    failures: u32,
+    retry_at: Instant,
+    closed_at: Option<Instant>,
+    /// When its call was first seen to be over.
+    ended_at: Option<Instant>,
+    /// How long after that another node may still store parts.
+    grace: Duration,
+    /// Whether much of its audio was only in the spool after it was closed.
+    is_late: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Activity {
+    #[default]
+    Idle,
+    Queued,
+    /// A job is running since this time.
+    Running(Instant),
+}
+
+impl Backlog {
+    /// The queue for the files that an earlier process has left in the spool. Other files are ignored.
+    pub fn recover(mut files: Vec<(String, u64)>) -> Backlog {
+        let mut backlog = Backlog::default();
+        files.sort();
+        for (file, length) in files {
+            let Some((recording, number, segment)) = Segment::recover(file, length) else { continue };
+            backlog.last_segment = backlog.last_segment.max(number);
+            backlog.used += segment.bytes();
+            let entry = backlog.entries.entry(recording).or_default();
+            entry.grace = LAST_PART_GRACE;
+            entry.end = entry.end.max(segment.end());
+            entry.segments.push_back(segment);
+        }
+        backlog
+    }
+
+    pub const fn used(&self) -> u64 {
+        self.used
+    }
+
+    pub const fn capacity(&self) -> u64 {
+        self.capacity
+    }
+
+    /// Sets the capacity from the configured limit and from the room that the disk has left.
+    pub fn set_capacity(&mut self, limit: u64, room: u64) {
+        self.capacity = limit.min(self.used.saturating_add(room));
+    }
+
+    pub const fn is_half_full(&self) -> bool {
+        self.used > self.capacity / 2
+    }
+
+    /// Parts let another node continue after this one's death. They also free the spool during a long call.
+    const fn stores_parts(&self) -> bool {
+        self.is_shared || self.is_half_full()
+    }
+
+    pub fn open(&mut self, recording: &str) {
+        let entry = self.entries.entry(recording.to_owned()).or_default();
+        entry.open_inputs += 1;
+        entry.closed_at = None;
+        entry.ended_at = None;
+        entry.grace = Duration::ZERO;
+    }
+
+    pub fn find_earlier_end(&mut self, recording: &str, input: u64) {
+        self.continued.push_back((recording.to_owned(), input));
+    }
+
+    /// An input has spooled its last audio.
+    pub fn close(&mut self, recording: &str) {
+        if let Some(entry) = self.entries.get_mut(recording) {
+            entry.open_inputs = entry.open_inputs.saturating_sub(1);
+        }
+    }
+
+    /// Adds a recording whose call is over and whose parts another node has left.
+    pub fn adopt(&mut self, recording: String) {
+        self.entries.entry(recording).or_insert_with(|| Entry { grace: LEFTOVER_GRACE, ..Entry::default() });
+    }
+
+    pub fn spooled_end(&self, recording: &str) -> u64 {
+        self.entries.get(recording).map_or(0, |entry| entry.end)
+    }
+
+    /// Takes the segment to which `bytes` at the frame `offset` are to be appended; `None` if the spool is full.
+    pub fn begin_append(&mut self, recording: &str, offset: u64, bytes: u64) -> Option<Segment> {
+        if self.used + bytes > self.capacity {
+            return None;
+        }
+        let entry = self.entries.get_mut(recording)?;
+        let continues =
+            |last: &mut Segment| !last.is_sealed && last.end() == offset && last.frames < Segment::FRAMES_MAX;
+        if let Some(last) = entry.segments.pop_back_if(continues) {
+            return Some(last);
+        }
+        self.last_segment += 1;
+        Some(Segment::new(recording, offset, self.last_segment))
+    }
+
+    /// Takes the segment back, after it has grown by `bytes`.
+    pub fn end_append(&mut self, recording: &str, segment: Segment, bytes: u64) {
+        let stores_parts = self.stores_parts();
+        let Some(entry) = self.entries.get_mut(recording) else { return };
+        self.used += bytes;
+        entry.end = entry.end.max(segment.end());
+        entry.segments.push_back(segment);
+        if stores_parts && entry.activity == Activity::Idle && entry.failures == 0 {
+            entry.activity = Activity::Queued;
+            self.parts_due.push_back(recording.to_owned());
+        }
+    }
+
+    /// Queues the jobs that have become due. `recovered_at` is the time at which the storage last ceased to fail.
+    pub fn schedule(
+        &mut self,
+        now: Instant,
+        is_shared: bool,
+        recovered_at: Option<Instant>,
+        has_ended: &dyn Fn(&str) -> bool,
+    ) {
+        self.is_shared = is_shared;
+        let stores_parts = self.stores_parts();
+        for (recording, entry) in &mut self.entries {
+            entry.watch_call(now, is_shared, || call_of(recording).is_some_and(has_ended));
+            if entry.activity != Activity::Idle || now < entry.retry_at {
+                continue;
+            }
+            let is_due = entry.assembly_at(is_shared, recovered_at).is_some_and(|at| now >= at);
+            // In a cluster, another node may write the file too, and it must find all the audio.
+            if is_due && (!is_shared || entry.segments.is_empty()) {
+                entry.activity = Activity::Queued;
+                self.files_due.push_back(recording.clone());
+            } else if stores_parts && !entry.segments.is_empty() {
+                entry.activity = Activity::Queued;
+                self.parts_due.push_back(recording.clone());
+            }
+        }
+    }
+
+    /// Ends the pauses after failures, since the storage works again.
+    pub fn retry_all(&mut self) {
+        for entry in self.entries.values_mut() {
+            entry.retry_at = Instant::ZERO;
+        }
+    }
+
+    /// The number of queued jobs of a lane.
+    pub fn queued(&self, lane: Lane) -> usize {
+        match lane {
+            Lane::Parts => self.continued.len() + self.parts_due.len(),
+            Lane::Files => self.files_due.len(),
+            Lane::Probe => 0,
+        }
+    }
+
+    /// The next job of [`Lane::Parts`].
+    pub fn poll_part(&mut self, now: Instant) -> Option<Work> {
+        if self.parts_running >= Lane::Parts.threads() {
+            return None;
+        }
+        if let Some((recording, input)) = self.continued.pop_front() {
+            self.parts_running += 1;
+            return Some(Work::FindEnd { recording, input });
+        }
+        while let Some(recording) = self.parts_due.pop_front() {
+            let Some(entry) = self.entries.get_mut(&recording) else { continue };
+            if let Some(segment) = entry.segments.pop_front() {
+                entry.activity = Activity::Running(now);
+                self.parts_running += 1;
+                return Some(Work::StorePart { recording, segment });
+            }
+            // The writer has its only segment, and will queue it again.
+            entry.activity = Activity::Idle;
+        }
+        None
+    }
+
+    /// The next job of [`Lane::Files`].
+    pub fn poll_file(&mut self, now: Instant) -> Option<Work> {
+        if self.files_running >= Lane::Files.threads() {
+            return None;
+        }
+        let recording = self.files_due.pop_front()?;
+        let entry = self.entries.get_mut(&recording)?;
+        entry.activity = Activity::Running(now);
+        self.files_running += 1;
+        Some(Work::Assemble {
+            recording,
+            segments: entry.segments.drain(..).collect(),
+            is_late: entry.is_late,
+        })
+    }
+
+    pub const fn found_end(&mut self) {
+        self.parts_running -= 1;
+    }
+
+    /// A job has moved these segments to the storage.
+    pub fn succeeded(&mut self, lane: Lane, recording: &str, segments: &[Segment]) {
+        self.release(lane);
+        self.used -= segments.iter().map(Segment::bytes).sum::<u64>();
+        let stores_parts = self.stores_parts();
+        let Some(entry) = self.entries.get_mut(recording) else { return };
+        entry.activity = Activity::Idle;
+        entry.failures = 0;
+        if lane == Lane::Files && entry.open_inputs == 0 && entry.segments.is_empty() {
+            self.entries.remove(recording);
+        } else if stores_parts && !entry.segments.is_empty() {
+            entry.activity = Activity::Queued;
+            self.parts_due.push_back(recording.to_owned());
+        }
+    }
+
+    /// A job has failed, and its segments stay in the spool. Returns the number of failures in a row.
+    pub fn failed(&mut self, now: Instant, lane: Lane, recording: &str, segments: Vec<Segment>) -> u32 {
+        self.release(lane);
+        let Some(entry) = self.entries.get_mut(recording) else { return 0 };
+        for segment in segments.into_iter().rev() {
+            entry.segments.push_front(segment);
+        }
+        entry.activity = Activity::Idle;
+        entry.retry_at = now + RETRY_MIN.saturating_mul(1 << entry.failures.min(16)).min(RETRY_MAX);
+        entry.failures = entry.failures.saturating_add(1);
+        entry.failures
+    }
+
+    const fn release(&mut self, lane: Lane) {
+        match lane {
+            Lane::Parts => self.parts_running -= 1,
+            Lane::Files => self.files_running -= 1,
+            Lane::Probe => {}
+        }
+    }
+
+    /// The open recordings whose last job has failed or is overdue.
+    pub fn delayed(&self, now: Instant) -> BTreeSet<String> {
+        let is_delayed = |entry: &Entry| {
+            let is_overdue =
+                matches!(entry.activity, Activity::Running(since) if now.since(since) >= OVERDUE);
+            entry.open_inputs > 0 && (entry.failures > 0 || is_overdue)
+        };
+        self.entries.iter().filter(|(_, entry)| is_delayed(entry)).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The number of ended calls without a file, and how long the first of them has waited.
+    pub fn waiting(&self, now: Instant) -> (u64, Duration) {
+        let ends = || self.entries.values().filter_map(|entry| entry.ended_at);
+        (ends().count() as u64, ends().min().map_or(Duration::ZERO, |first| now.since(first)))
+    }
+
+    /// Whether a job for a closed recording is running, or will run soon.
+    pub fn is_finishing(&self) -> bool {
+        let is_finishing = |entry: &Entry| {
+            let has_work = entry.activity != Activity::Idle || !entry.segments.is_empty();
+            entry.open_inputs == 0 && entry.failures == 0 && has_work
+        };
+        self.entries.values().any(is_finishing)
+    }
+}
+
+impl Entry {
+    /// Notes when the recording was closed, and when its call has ended.
+    fn watch_call(&mut self, now: Instant, is_shared: bool, has_ended: impl Fn() -> bool) {
+        if self.open_inputs > 0 || self.ended_at.is_some() {
+            return;
+        }
+        let closed_at = *self.closed_at.get_or_insert(now);
+        let frames: u64 = self.segments.iter().map(|segment| segment.frames).sum();
+        let is_stuck = matches!(self.activity, Activity::Running(since) if now.since(since) >= LATE);
+        self.is_late |= is_shared && (is_stuck || Duration::from_millis(frames / FRAMES_PER_MS) >= LATE);
+        if has_ended() {
+            self.ended_at = Some(now);
+        } else if now.since(closed_at) >= LAST_PART_GRACE {
+            // The call continues without this recording, probably at another node.
+            self.grace = self.grace.max(LAST_PART_GRACE);
+        }
+    }
+
+    /// The time from which its file may be written.
+    fn assembly_at(&self, is_shared: bool, recovered_at: Option<Instant>) -> Option<Instant> {
+        let after_call = self.ended_at? + if is_shared { self.grace } else { Duration::ZERO };
+        match recovered_at {
+            // The call's other owners are emptying their spools.
+            Some(at) if is_shared => Some(after_call.max(at + self.grace.max(OUTAGE_GRACE))),
+            _ => Some(after_call),
+        }
+    }
+}
+
+const RETRY_MIN: Duration = Duration::from_millis(250);
+const RETRY_MAX: Duration = Duration::from_secs(30);
+const OVERDUE: Duration = Duration::from_secs(5);
+/// Less audio than this does not get a file of its own. A takeover loses as much.
+const LATE: Duration = Duration::from_secs(2);
+/// The time in which a call's last owner stores its last part.
+const LAST_PART_GRACE: Duration = Duration::from_secs(1);
+/// The time in which it writes the file, if it lives.
+const LEFTOVER_GRACE: Duration = Duration::from_secs(60);
+const OUTAGE_GRACE: Duration = Duration::from_secs(5);

@@ -1,0 +1,69 @@
+//! The threads that spool and upload all recordings of a node. Their number is fixed, whatever the storage does.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::Clock;
+
+use crate::job::Lane;
+use crate::recordings::Recordings;
+
+/// Starts the threads. Those that assemble and encode files call `lower_priority` first.
+///
+/// # Errors
+/// The system gives no thread.
+pub fn start_pool(
+    recordings: &Arc<Recordings>,
+    clock: &Arc<dyn Clock>,
+    lower_priority: fn(),
+) -> io::Result<()> {
+    spawn("spool", recordings, |recordings| {
+        loop {
+            recordings.wait_for_audio();
+            recordings.spool_audio();
+        }
+    })?;
+    spawn("spool-sync", recordings, |recordings| {
+        loop {
+            std::thread::sleep(SYNC_INTERVAL);
+            recordings.sync_spool();
+        }
+    })?;
+    for lane in Lane::ALL {
+        for _ in 0..lane.threads() {
+            let clock = clock.clone();
+            spawn("recording", recordings, move |recordings| {
+                if lane == Lane::Files {
+                    lower_priority();
+                }
+                run_jobs(recordings, lane, &*clock);
+            })?;
+        }
+    }
+    Ok(())
+}
+
+fn spawn(
+    name: &str,
+    recordings: &Arc<Recordings>,
+    work: impl FnOnce(&Recordings) + Send + 'static,
+) -> io::Result<()> {
+    let recordings = recordings.clone();
+    std::thread::Builder::new().name(name.to_owned()).spawn(move || work(&recordings))?;
+    Ok(())
+}
+
+fn run_jobs(recordings: &Recordings, lane: Lane, clock: &dyn Clock) {
+    loop {
+        let job = recordings.wait_for_job(lane, || clock.now());
+        // A panic in the encoder or the S3 client must cost neither the thread nor the job's audio.
+        let result = catch_unwind(AssertUnwindSafe(|| recordings.execute(&job)))
+            .unwrap_or_else(|_| Err(io::Error::other("a bug in Banyan; please report the panic in the log")));
+        recordings.complete(clock.now(), job, result);
+    }
+}
+
+/// A power failure loses this much of the spool.
+const SYNC_INTERVAL: Duration = Duration::from_secs(2);

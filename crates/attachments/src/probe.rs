@@ -1,0 +1,143 @@
+//! The health of the storage, from probes. Each node writes an object of its own, and looks for those of the others.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use machine::Instant;
+
+use crate::job::{Outcome, ProbeSteps};
+use crate::names::{PARTS, PROBES, recording_in};
+use crate::store::Store;
+
+/// Decides when to probe, and keeps the result. Only probes judge the storage, so that one recording that can't be stored
+/// does not hold up the others.
+#[derive(Default)]
+pub(crate) struct Prober {
+    is_paid_by_request: bool,
+    /// When the last probe began.
+    began_at: Option<Instant>,
+    is_running: bool,
+    /// Whether a job has failed since then.
+    has_job_failed: bool,
+    written_at: Option<Instant>,
+    searched_at: Option<Instant>,
+    failure: Option<io::Error>,
+    recovered_at: Option<Instant>,
+    /// The other nodes that should have written an object.
+    peers: Vec<u64>,
+    /// Those whose object the last probe has not found, each with the time for which that has been so.
+    unseen: BTreeMap<u64, (Instant, Duration)>,
+}
+
+impl Prober {
+    pub fn new(store: &dyn Store) -> Prober {
+        Prober { is_paid_by_request: store.is_paid_by_request(), ..Prober::default() }
+    }
+
+    /// Takes the other live nodes, and fails a probe that is overdue. A directory can block for ever.
+    pub fn check(&mut self, now: Instant, peers: &[u64]) {
+        self.peers = peers.to_vec();
+        self.unseen.retain(|node, _| peers.contains(node));
+        let is_overdue = self.is_running && self.began_at.is_some_and(|at| now.since(at) >= TIMEOUT);
+        if is_overdue && self.failure.is_none() {
+            self.failure = Some(io::Error::new(io::ErrorKind::TimedOut, "it does not respond"));
+        }
+    }
+
+    pub const fn job_failed(&mut self) {
+        self.has_job_failed = true;
+    }
+
+    pub fn poll(&mut self, now: Instant) -> Option<ProbeSteps> {
+        let is_older = |at: Option<Instant>, age: Duration| at.is_none_or(|at| now.since(at) >= age);
+        let is_in_doubt = self.has_job_failed || self.failure.is_some();
+        let interval = match (is_in_doubt, self.is_paid_by_request) {
+            (true, _) => INTERVAL_IN_DOUBT,
+            (false, true) => PAID_INTERVAL,
+            (false, false) => INTERVAL,
+        };
+        if self.is_running || !is_older(self.began_at, interval) {
+            return None;
+        }
+        self.is_running = true;
+        self.began_at = Some(now);
+        self.has_job_failed = false;
+        Some(ProbeSteps {
+            writes: is_in_doubt || !self.is_paid_by_request || is_older(self.written_at, PAID_WRITE_INTERVAL),
+            searches: is_older(self.searched_at, SEARCH_INTERVAL),
+        })
+    }
+
+    /// Takes the nodes that a probe has found. Returns whether the storage has recovered.
+    pub fn succeeded(&mut self, now: Instant, steps: ProbeSteps, nodes: &[u64]) -> bool {
+        self.is_running = false;
+        if steps.writes {
+            self.written_at = Some(now);
+        }
+        if steps.searches {
+            self.searched_at = Some(now);
+        }
+        self.unseen.retain(|node, _| !nodes.contains(node));
+        for peer in self.peers.iter().filter(|peer| !nodes.contains(peer)) {
+            let (since, time) = self.unseen.entry(*peer).or_insert((now, Duration::ZERO));
+            *time = now.since(*since);
+        }
+        let has_recovered = self.failure.take().is_some();
+        if has_recovered {
+            self.recovered_at = Some(now);
+        }
+        has_recovered
+    }
+
+    pub fn failed(&mut self, error: io::Error) {
+        self.is_running = false;
+        self.failure = Some(error);
+    }
+
+    pub const fn failure(&self) -> Option<&io::Error> {
+        self.failure.as_ref()
+    }
+
+    /// The end of the last failure; `now` while it lasts.
+    pub const fn recovered_at(&self, now: Instant) -> Option<Instant> {
+        if self.failure.is_some() { Some(now) } else { self.recovered_at }
+    }
+
+    /// Whether the storage has not been mounted since the start. Unlike an outage, that is unlikely to end by itself.
+    pub fn was_never_mounted(&self) -> bool {
+        let is_unmounted = self.failure().is_some_and(|error| error.kind() == io::ErrorKind::NotConnected);
+        is_unmounted && self.written_at.is_none()
+    }
+
+    /// The nodes that have had the time to write their object, and have not written it here.
+    pub fn nodes_elsewhere(&self) -> Vec<u64> {
+        self.unseen.iter().filter(|(_, (_, time))| *time >= UNSEEN_MAX).map(|(node, _)| *node).collect()
+    }
+}
+
+/// Probes the storage for the node with this id.
+pub(crate) fn run(store: &dyn Store, node: u64, steps: ProbeSteps) -> io::Result<Outcome> {
+    store.prepare()?;
+    let prefix = format!("{PROBES}node-");
+    if steps.writes {
+        let name = format!("{prefix}{node}");
+        store.put(&name, &mut CONTENT.as_bytes(), CONTENT.len() as u64)?;
+        store.get(&name, None)?;
+    }
+    let nodes =
+        store.list(PROBES)?.iter().filter_map(|name| name.strip_prefix(&prefix)?.parse().ok()).collect();
+    let folders = if steps.searches { store.list(PARTS)? } else { Vec::new() };
+    let unassembled = folders.iter().filter_map(|folder| recording_in(folder)).collect();
+    Ok(Outcome { nodes, unassembled, ..Outcome::default() })
+}
+
+const CONTENT: &str = "A Banyan node writes this file to test its storage of recordings.\n";
+const TIMEOUT: Duration = Duration::from_secs(5);
+const INTERVAL: Duration = Duration::from_secs(10);
+const INTERVAL_IN_DOUBT: Duration = Duration::from_secs(1);
+const PAID_INTERVAL: Duration = Duration::from_secs(60);
+/// A bucket with versioning keeps each write.
+const PAID_WRITE_INTERVAL: Duration = Duration::from_secs(3_600);
+const SEARCH_INTERVAL: Duration = Duration::from_secs(45);
+const UNSEEN_MAX: Duration = Duration::from_secs(15);

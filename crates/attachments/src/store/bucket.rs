@@ -1,0 +1,216 @@
+//! An S3 bucket as the storage of recordings, through `object_store`.
+
+use std::io::{self, Read};
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
+use object_store::path::Path;
+use object_store::{GetOptions, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, RetryConfig};
+use thiserror::Error;
+use ureq::http::Uri;
+
+use super::http::BlockingClient;
+use super::{Credentials, Store};
+
+/// A bucket of an S3-compatible server.
+pub struct Bucket {
+    pub(super) client: AmazonS3,
+    /// The same, for servers that lack DeleteObjects.
+    single_deletes: AmazonS3,
+    /// Empty, or ends with `/`.
+    prefix: String,
+}
+
+/// The `s3` keys of `[recording]`.
+pub struct BucketSettings<'a> {
+    /// `https://HOST/BUCKET`, or `https://BUCKET.HOST`.
+    pub url: &'a str,
+    /// The region that signatures name.
+    pub region: &'a str,
+    /// The folder that has all objects; empty for the whole bucket.
+    pub prefix: &'a str,
+    /// Where the keys come from.
+    pub credentials: Credentials<'a>,
+    /// `AES256`, or the id of a KMS key.
+    pub encryption: Option<&'a str>,
+    /// Whether uploads have `x-amz-checksum-sha256`.
+    pub sends_checksum: bool,
+}
+
+/// Why the settings of a bucket can't be used.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum BucketError {
+    /// The URL has neither form.
+    #[error("recording.s3 must be https://HOST/BUCKET or https://BUCKET.HOST")]
+    Url,
+    /// The prefix is no path.
+    #[error("recording.s3_prefix must be a path such as banyan/calls, without empty names, `.` or `..`")]
+    Prefix,
+    /// The file of keys can't be read.
+    #[error("recording.s3_key_file {}: {}", .0.display(), .1)]
+    KeyFile(PathBuf, io::Error),
+    /// The file of keys has something else.
+    #[error(
+        "recording.s3_key_file must have the access key id, the secret key and optionally a session token, each on a line"
+    )]
+    Keys,
+    /// The client rejects a value.
+    #[error("check the s3 keys of [recording]: {0}")]
+    Client(#[from] object_store::Error),
+}
+
+impl Bucket {
+    /// A client that trusts the CAs in `authorities`, in PEM form. It sends nothing yet.
+    ///
+    /// # Errors
+    /// A setting is wrong, or the file of keys can't be read.
+    pub fn new(settings: &BucketSettings<'_>, authorities: &[u8]) -> Result<Bucket, BucketError> {
+        // The queue of uploads repeats a failed request for as long as it takes.
+        let retry = RetryConfig { max_retries: 2, retry_timeout: RETRY_TIME_MAX, ..RetryConfig::default() };
+        let mut builder = locate(settings.url)
+            .ok_or(BucketError::Url)?
+            .with_region(settings.region)
+            .with_allow_http(true)
+            .with_retry(retry)
+            .with_http_connector(BlockingClient::new(authorities));
+        builder = settings.credentials.configure(builder)?;
+        if settings.sends_checksum {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
+        builder = match settings.encryption {
+            None => builder,
+            Some("AES256") => builder.with_config("aws_server_side_encryption".parse()?, "AES256"),
+            Some(key) => builder.with_sse_kms_encryption(key),
+        };
+        let prefix = Path::parse(settings.prefix).map_err(|_| BucketError::Prefix)?;
+        let prefix = if prefix.as_ref().is_empty() { String::new() } else { format!("{prefix}/") };
+        let client = builder.clone().build()?;
+        let single_deletes =
+            builder.with_credentials(client.credentials().clone()).with_disable_bulk_delete(true).build()?;
+        Ok(Bucket { client, single_deletes, prefix })
+    }
+
+    /// `Path::from` would escape the `~` in the names of parts.
+    fn path(&self, name: &str) -> io::Result<Path> {
+        Path::parse(format!("{}{name}", self.prefix)).map_err(io::Error::other)
+    }
+
+    fn name<'a>(&self, path: &'a Path) -> &'a str {
+        path.as_ref().strip_prefix(&self.prefix).unwrap_or_default()
+    }
+}
+
+impl Store for Bucket {
+    fn put(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
+        let path = self.path(name)?;
+        if length <= UPLOAD_PART_BYTES {
+            wait(self.client.put(&path, read_exactly(body, length)?.into()))?;
+            return Ok(());
+        }
+        let mut upload = wait(self.client.put_multipart(&path))?;
+        let result = send_parts(&mut *upload, body, length);
+        if result.is_err() {
+            // If this fails too, only a lifecycle rule of the bucket frees the space.
+            let _ = wait(upload.abort());
+        }
+        result
+    }
+
+    fn length(&self, name: &str) -> io::Result<Option<u64>> {
+        match wait(self.client.head(&self.path(name)?)) {
+            Ok(object) => Ok(Some(object.size)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
+        let path = self.path(name)?;
+        let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
+        let bytes = wait(async { self.client.get_opts(&path, options).await?.bytes().await })?;
+        Ok(bytes.into())
+    }
+
+    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        let listing = wait(self.client.list_with_delimiter(Some(&self.path(folder)?)))?;
+        let objects = listing.objects.iter().map(|object| self.name(&object.location).to_owned());
+        let folders = listing.common_prefixes.iter().map(|path| format!("{}/", self.name(path)));
+        Ok(objects.chain(folders).collect())
+    }
+
+    fn delete(&self, name: &str) -> io::Result<()> {
+        match wait(self.single_deletes.delete(&self.path(name)?)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            result => result,
+        }
+    }
+
+    fn delete_all(&self, names: &[String]) -> io::Result<()> {
+        let paths: Vec<Path> = names.iter().map(|name| self.path(name)).collect::<io::Result<_>>()?;
+        let deleted = self.client.delete_stream(futures::stream::iter(paths).map(Ok).boxed());
+        if wait(deleted.try_collect::<Vec<Path>>()).is_err() {
+            for name in names {
+                self.delete(name)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_paid_by_request(&self) -> bool {
+        true
+    }
+}
+
+/// The bucket is the last name of the URL's path or, if it has none, the first label of its host.
+fn locate(url: &str) -> Option<AmazonS3Builder> {
+    let url = url.trim_end_matches('/');
+    let uri: Uri = url.parse().ok()?;
+    if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.query().is_some() {
+        return None;
+    }
+    let builder = AmazonS3Builder::new();
+    if uri.path() != "/" {
+        let (endpoint, bucket) = url.rsplit_once('/')?;
+        return Some(builder.with_endpoint(endpoint).with_bucket_name(bucket));
+    }
+    let host = uri.host()?;
+    if host.parse::<std::net::IpAddr>().is_ok() {
+        return None;
+    }
+    let (bucket, _) = host.split_once('.')?;
+    Some(builder.with_endpoint(url).with_bucket_name(bucket).with_virtual_hosted_style_request(true))
+}
+
+fn send_parts(upload: &mut dyn MultipartUpload, body: &mut dyn Read, length: u64) -> io::Result<()> {
+    let mut left = length;
+    while left > 0 {
+        let part = left.min(UPLOAD_PART_BYTES);
+        wait(upload.put_part(read_exactly(body, part)?.into()))?;
+        left -= part;
+    }
+    wait(upload.complete())?;
+    Ok(())
+}
+
+fn read_exactly(body: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; length as usize];
+    body.read_exact(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Runs a request on this thread. The runtime only times the pauses between its attempts.
+fn wait<T>(request: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+    runtime.block_on(request).map_err(|error| match error {
+        object_store::Error::NotFound { .. } => io::Error::new(io::ErrorKind::NotFound, error),
+        _ => io::Error::other(error),
+    })
+}
+
+/// Longer files are uploaded in parts of this size: about four minutes of WAV.
+pub(super) const UPLOAD_PART_BYTES: u64 = 8 << 20;
+const RETRY_TIME_MAX: Duration = Duration::from_secs(3);

@@ -1,0 +1,125 @@
+//! A directory as the storage of recordings.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Seek as _, SeekFrom};
+use std::ops::Range;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use super::{GET_BYTES_MAX, Store};
+use crate::names::{PARTS, PROBES, TEMPORARY};
+
+/// A directory. It is written only while it has the folder `.banyan`, which an empty mount point lacks.
+pub struct Directory {
+    root: PathBuf,
+    /// A local file with the path of the directory that this node has used last.
+    last_used: PathBuf,
+    is_shared: bool,
+}
+
+impl Directory {
+    /// The storage at `root`. If it `is_shared` with other nodes, its parent must exist. The file `last_used` is on the node's
+    /// own disk, and tells a new directory from one that has disappeared.
+    pub const fn new(root: PathBuf, last_used: PathBuf, is_shared: bool) -> Directory {
+        Directory { root, last_used, is_shared }
+    }
+
+    fn is_mounted(&self) -> io::Result<bool> {
+        self.root.join(PROBES).try_exists()
+    }
+
+    fn not_mounted(&self) -> io::Error {
+        let text = format!(
+            "{} is missing or not mounted; mount it or, if it is meant to be new, create the folder {}",
+            self.root.display(),
+            self.root.join(PROBES).display()
+        );
+        io::Error::new(io::ErrorKind::NotConnected, text)
+    }
+}
+
+impl Store for Directory {
+    fn put(&self, name: &str, body: &mut dyn Read, _: u64) -> io::Result<()> {
+        if !self.is_mounted()? {
+            return Err(self.not_mounted());
+        }
+        let path = self.root.join(name);
+        let folder = path.parent().unwrap_or(&self.root);
+        fs::create_dir_all(folder)?;
+        // Programs that collect recordings skip a hidden file. Retention recognises it if the node dies before the rename.
+        let prefix = format!(".{}.", name.rsplit('/').next().unwrap_or_default());
+        let mut file = tempfile::Builder::new().prefix(&prefix).suffix(TEMPORARY).tempfile_in(folder)?;
+        io::copy(&mut io::BufReader::with_capacity(256 << 10, body), &mut file)?;
+        // Nodes may run as different users of one group.
+        file.as_file().set_permissions(Permissions::from_mode(0o640))?;
+        file.as_file().sync_data()?;
+        file.persist(&path).map_err(|error| error.error)?;
+        if !name.starts_with(PARTS) {
+            // The other copies of the audio are deleted next. Some network file systems can't sync a folder.
+            let _ = File::open(folder).and_then(|folder| folder.sync_all());
+        }
+        Ok(())
+    }
+
+    fn length(&self, name: &str) -> io::Result<Option<u64>> {
+        Ok(found(fs::metadata(self.root.join(name)))?.map(|metadata| metadata.len()))
+    }
+
+    fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
+        let range = range.unwrap_or(0..GET_BYTES_MAX);
+        let mut file = File::open(self.root.join(name))?;
+        file.seek(SeekFrom::Start(range.start))?;
+        let mut bytes = Vec::new();
+        file.take(range.end.saturating_sub(range.start).min(GET_BYTES_MAX)).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        for entry in found(fs::read_dir(self.root.join(folder)))?.into_iter().flatten() {
+            let entry = entry?;
+            let end = if entry.file_type()?.is_dir() { "/" } else { "" };
+            names.push(format!("{folder}{}{end}", entry.file_name().to_string_lossy()));
+        }
+        Ok(names)
+    }
+
+    fn delete(&self, name: &str) -> io::Result<()> {
+        found(fs::remove_file(self.root.join(name)))?;
+        // Empty folders go too. Those at the top stay while other calls write there.
+        for folder in Path::new(name).ancestors().skip(1) {
+            let is_top = folder == Path::new("") || folder == Path::new(PARTS);
+            if is_top || fs::remove_dir(self.root.join(folder)).is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn prepare(&self) -> io::Result<()> {
+        let path = self.root.as_os_str().as_encoded_bytes();
+        let was_used = found(fs::read(&self.last_used))?.is_some_and(|last| last == path);
+        if !self.is_mounted()? {
+            let lacks_parent =
+                std::path::absolute(&self.root)?.parent().is_some_and(|parent| !parent.exists());
+            if was_used || self.is_shared && lacks_parent {
+                return Err(self.not_mounted());
+            }
+            fs::create_dir_all(self.root.join(PROBES))?;
+            // Nodes may run as different users of one group. Another of them may own the folder already.
+            let _ = fs::set_permissions(self.root.join(PROBES), Permissions::from_mode(0o2775));
+        }
+        if !was_used {
+            fs::write(&self.last_used, path)?;
+        }
+        Ok(())
+    }
+}
+
+fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}

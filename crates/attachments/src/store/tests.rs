@@ -1,0 +1,159 @@
+//! The S3 client against a scripted server on loopback.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+
+use tempfile::NamedTempFile;
+
+use super::bucket::UPLOAD_PART_BYTES;
+use super::{Bucket, BucketError, BucketSettings, Credentials, Store as _};
+use crate::lock;
+
+/// Answers each request by its head, which is in lower case.
+struct Server {
+    address: SocketAddr,
+    heads: Arc<Mutex<Vec<String>>>,
+    keys: NamedTempFile,
+}
+
+impl Server {
+    fn start(answer: fn(&str) -> (u16, &'static str)) -> Server {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = listener.local_addr().expect("an address");
+        let heads: Arc<Mutex<Vec<String>>> = Arc::default();
+        let seen = heads.clone();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let head = read_request(&stream);
+                let (status, body) = answer(&head);
+                lock(&seen).push(head);
+                let fields = format!("ETag: \"1\"\r\nConnection: close\r\nContent-Length: {}", body.len());
+                write!(stream, "HTTP/1.1 {status} S3\r\n{fields}\r\n\r\n{body}").expect("the client waits");
+            }
+        });
+        let keys = NamedTempFile::new().expect("a file");
+        std::fs::write(&keys, "first\nsecret\n").expect("a file");
+        Server { address, heads, keys }
+    }
+
+    fn bucket(&self, prefix: &str) -> Bucket {
+        let url = format!("http://{}/calls", self.address);
+        Bucket::new(&BucketSettings { prefix, ..settings(&url, &self.keys) }, &[]).expect("valid settings")
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let first_line = |head: &String| head.split(" http/1.1").next().unwrap_or_default().to_owned();
+        lock(&self.heads).iter().map(first_line).collect()
+    }
+
+    fn last_head(&self) -> String {
+        lock(&self.heads).last().cloned().expect("a request")
+    }
+}
+
+fn read_request(stream: &TcpStream) -> String {
+    let mut reader = BufReader::new(stream);
+    let mut head = String::new();
+    while reader.read_line(&mut head).expect("a request") > 2 {}
+    let head = head.to_lowercase();
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    std::io::copy(&mut reader.take(length.unwrap_or(0)), &mut std::io::sink()).expect("a body");
+    head
+}
+
+fn settings<'a>(url: &'a str, keys: &'a NamedTempFile) -> BucketSettings<'a> {
+    let credentials = Credentials::File(keys.path());
+    BucketSettings {
+        url,
+        region: "eu-west-1",
+        prefix: "",
+        credentials,
+        encryption: None,
+        sends_checksum: true,
+    }
+}
+
+#[test]
+fn a_part_keeps_its_name_and_has_a_checksum() {
+    let server = Server::start(|_| (200, ""));
+    server.bucket("").put("parts/a~b/1", &mut &b"data"[..], 4).unwrap();
+    assert_eq!(server.requests(), ["put /calls/parts/a~b/1"]);
+    let field = "x-amz-checksum-sha256: Om6weQ85rIfJTzhWst0sXREOaBFgImGpqSPTuyOtyLc=".to_lowercase();
+    assert!(server.last_head().contains(&field), "{}", server.last_head());
+}
+
+#[test]
+fn changed_keys_are_used_at_once_and_a_broken_file_is_ignored() {
+    let server = Server::start(|_| (200, ""));
+    let bucket = server.bucket("");
+    for keys in ["second\nsecret\nsession\n", "third"] {
+        std::fs::write(&server.keys, keys).unwrap();
+        bucket.put("name", &mut &b""[..], 0).unwrap();
+        let head = server.last_head();
+        assert!(
+            head.contains("credential=second/") && head.contains("x-amz-security-token: session"),
+            "{head}"
+        );
+    }
+}
+
+#[test]
+fn slow_down_is_repeated_and_an_error_has_only_its_code() {
+    let server = Server::start(|_| (503, "<Error><Code>SlowDown</Code><Token-0>session</Token-0></Error>"));
+    let error = server.bucket("").put("name", &mut &b""[..], 0).unwrap_err().to_string();
+    assert!(error.contains("SlowDown") && !error.contains("session"), "{error}");
+    assert!(server.requests().len() > 1);
+}
+
+#[test]
+fn a_long_file_is_a_multipart_upload_that_is_aborted_if_it_fails() {
+    let server = Server::start(|head| match head {
+        _ if head.contains("?uploads") => (200, "<Result><UploadId>7</UploadId></Result>"),
+        _ if head.starts_with("put /calls/denied") => (403, ""),
+        _ if head.starts_with("post") => (200, "<Result><ETag>1</ETag></Result>"),
+        _ => (200, ""),
+    });
+    let bucket = server.bucket("");
+    bucket.put("long", &mut std::io::repeat(1), UPLOAD_PART_BYTES + 1).unwrap();
+    assert!(bucket.put("denied", &mut std::io::repeat(1), UPLOAD_PART_BYTES + 1).is_err());
+    let expected = [
+        "post /calls/long?uploads=",
+        "put /calls/long?partnumber=1&uploadid=7",
+        "put /calls/long?partnumber=2&uploadid=7",
+        "post /calls/long?uploadid=7",
+        "post /calls/denied?uploads=",
+        "put /calls/denied?partnumber=1&uploadid=7",
+        "delete /calls/denied?uploadid=7",
+    ];
+    assert_eq!(server.requests(), expected);
+}
+
+#[test]
+fn a_listing_lacks_the_prefix() {
+    const LISTING: &str = "<ListBucketResult><CommonPrefixes><Prefix>our/own/parts/a~b/</Prefix></CommonPrefixes><Contents>\
+        <Key>our/own/parts/c</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents></ListBucketResult>";
+    let server = Server::start(|_| (200, LISTING));
+    assert_eq!(server.bucket("/our/own/").list("parts/").unwrap(), ["parts/c", "parts/a~b/"]);
+    assert!(server.requests()[0].contains("prefix=our%2fown%2fparts%2f"), "{:?}", server.requests());
+}
+
+#[test]
+fn objects_are_deleted_one_by_one_where_the_server_lacks_delete_objects() {
+    let server = Server::start(|head| if head.starts_with("post") { (501, "") } else { (200, "") });
+    server.bucket("").delete_all(&["a".to_owned(), "b".to_owned()]).unwrap();
+    assert_eq!(server.requests()[1..], ["delete /calls/a", "delete /calls/b"]);
+}
+
+#[test]
+fn a_url_names_its_bucket_in_the_path_or_in_the_host() {
+    let keys = NamedTempFile::new().unwrap();
+    std::fs::write(&keys, "first secret").unwrap();
+    for url in ["https://s3.example/calls/", "https://s3.example/below/calls", "https://calls.s3.example"] {
+        let bucket = Bucket::new(&settings(url, &keys), &[]).unwrap();
+        assert_eq!(bucket.client.to_string(), "AmazonS3(calls)", "{url}");
+    }
+    for url in ["calls", "s3://calls", "https://calls", "http://192.0.2.1:9000", "https://s3.example/a b"] {
+        assert!(matches!(Bucket::new(&settings(url, &keys), &[]), Err(BucketError::Url)), "{url}");
+    }
+}

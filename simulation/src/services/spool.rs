@@ -1,0 +1,50 @@
+//! A node's spool of recordings, in memory. It outlasts the node's process.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use attachments::Spool;
+
+use crate::network::lock;
+
+/// Files by name.
+#[derive(Clone, Default)]
+pub(crate) struct MemorySpool {
+    files: Arc<Mutex<BTreeMap<String, Vec<u8>>>>,
+    is_disk_full: Arc<AtomicBool>,
+}
+
+impl MemorySpool {
+    /// An empty spool that has no room while the flag is set.
+    pub(super) fn new(is_disk_full: Arc<AtomicBool>) -> MemorySpool {
+        MemorySpool { files: Arc::default(), is_disk_full }
+    }
+}
+
+impl Spool for MemorySpool {
+    fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        Ok(lock(&self.files).iter().map(|(name, bytes)| (name.clone(), bytes.len() as u64)).collect())
+    }
+
+    fn append(&self, file: &str, bytes: &[u8]) -> io::Result<()> {
+        lock(&self.files).entry(file.to_owned()).or_default().extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn read(&self, file: &str, length: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = lock(&self.files).get(file).cloned().ok_or(io::ErrorKind::NotFound)?;
+        bytes.truncate(length as usize);
+        Ok(bytes)
+    }
+
+    fn remove(&self, file: &str) -> io::Result<()> {
+        lock(&self.files).remove(file);
+        Ok(())
+    }
+
+    fn room(&self) -> u64 {
+        if self.is_disk_full.load(Ordering::Relaxed) { 0 } else { u64::MAX }
+    }
+}
