@@ -51,6 +51,10 @@ podMonitor:
   labels: {}                   # those by which Prometheus selects its monitors
   tlsConfig: {}                # with `tls = true` in [http]: such as { serverName: sip.example.net }
 
+# A PersistentVolumeClaim with ReadWriteMany, which all nodes mount at /srv/recordings. Name that as `directory` of [recording]
+# in `settings`.
+recordingsClaim: ""
+
 # Further files, each Secret or ConfigMap as the folder /etc/banyan/NAME.
 mounts: []
 # - { name: stir, secret: stir-key }

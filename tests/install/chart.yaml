@@ -18,6 +18,7 @@ hooksConf: |
 tlsSecret: sip-certificate
 apiTokenSecret: api-token
 podMonitor: { tokenSecret: read-token, labels: { release: prometheus } }
+recordingsClaim: calls
 mounts:
   - { name: stir, secret: stir-key }
   - { name: hooks, configMap: hooks, executable: true }

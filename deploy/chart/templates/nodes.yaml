@@ -139,7 +139,16 @@ spec:
               mountPath: /etc/banyan/{{ .name }}
               readOnly: true
             {{- end }}
+            {{- if $.Values.recordingsClaim }}
+            - name: recordings
+              mountPath: /srv/recordings
+            {{- end }}
       volumes:
+        {{- with $.Values.recordingsClaim }}
+        - name: recordings
+          persistentVolumeClaim:
+            claimName: {{ quote . }}
+        {{- end }}
         - name: files
           configMap:
             name: {{ $.Release.Name }}-files

@@ -105,6 +105,7 @@ fn t60_the_chart_has_tls_nat_ipv6_mounts_and_metrics() {
         assert_eq!(volume(&format!("/etc/banyan/{name}"))["secret"]["secretName"], secret);
     }
     assert_eq!(volume("/etc/banyan/hooks")["configMap"]["defaultMode"], 0o550);
+    assert_eq!(volume("/srv/recordings")["persistentVolumeClaim"]["claimName"], "calls");
     let scrape = manifests[5].pointer("/spec/podMetricsEndpoints/0").expect("a PodMonitor");
     assert_eq!(scrape["port"], pod["containers"][0]["ports"][0]["name"]);
     assert_eq!(scrape["authorization"]["credentials"]["name"], "read-token");
