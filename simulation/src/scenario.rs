@@ -355,6 +355,7 @@ async fn tell(site: &mut Site<'_>, peer_state: &PeerState, figures: &mut Figures
     if let Some(left) = leftovers(site, &before).await {
         site.oracle.found(clock.now(), HEALS, format!("when all calls had ended: {left}"));
     }
+    finish_uploads(site).await;
     figures.conversations = site.conversations.judge(site.world, site.members, site.oracle);
     let planned: usize = site.plan.tenants.iter().map(|tenant| tenant.conversations.len()).sum();
     figures.not_played = planned - figures.conversations.len();
@@ -416,6 +417,23 @@ async fn leftovers(site: &mut Site<'_>, before: &[usize]) -> Option<String> {
             )
         })
     })
+}
+
+/// After an outage, waits until the audio in the spools is in its files. What is missing then is judged as lost.
+async fn finish_uploads(site: &mut Site<'_>) {
+    if site.plan.outages.is_empty() {
+        return;
+    }
+    let is_uploading = |site: &Site<'_>| {
+        site.members.alive().iter().filter_map(|node| node.config().recordings.as_ref()).any(|recordings| {
+            let status = recordings.status();
+            status.spool_bytes > 0 || status.backlog > 0
+        })
+    };
+    let deadline = site.world.clock.now() + LINGER_MAX;
+    while is_uploading(site) && site.world.clock.now() < deadline {
+        site.pass(site.world.clock.now() + STEP * 10).await;
+    }
 }
 
 /// Waits until all is well again.
