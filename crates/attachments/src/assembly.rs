@@ -1,6 +1,7 @@
 //! Writes the WAV or Ogg Opus file of a recording.
 
 use std::io::{self, BufWriter, Read, Seek, Write};
+use std::ops::Range;
 use std::path::Path;
 
 use codec::StereoOpus;
@@ -24,24 +25,16 @@ impl Assembly<'_> {
     /// Stores the file, and deletes the parts that are in it. Two nodes may do this at once: one that misses a part fails.
     ///
     /// Another node may have written the file without audio that had to wait in this node's spool. That audio is added to a WAV
-    /// file. An Opus file would have to be encoded twice, so if this node `is_late`, its audio becomes a second file.
-    pub fn run(&self, segments: &[Segment], is_late: bool) -> io::Result<()> {
+    /// file. An Opus file would have to be encoded twice, so the audio that it lacks becomes a second file.
+    pub fn run(&self, segments: &[Segment]) -> io::Result<()> {
         let mut names = self.store.list(&folder_of(self.name))?;
         let spans = Span::all(&names, segments);
-        if let Some(first) = spans.first() {
+        if !spans.is_empty() {
             match (self.store.length(self.name)?, self.name.ends_with(".opus")) {
                 (None, false) => self.store_wave(&spans)?,
                 (None, true) => self.store_opus(self.name, &spans)?,
                 (Some(length), false) => self.complete_wave(length, &spans)?,
-                (Some(_), true) if is_late => {
-                    let name = late_name(self.name, first.frames.start);
-                    self.store_opus(&name, &spans)?;
-                    tracing::warn!(
-                        file = name,
-                        "audio that reached the storage after its recording has a file of its own"
-                    );
-                }
-                (Some(_), true) => {}
+                (Some(length), true) => self.complete_opus(length, &spans)?,
             }
         }
         names.retain(|name| span_of(&final_name(name)).is_some());
@@ -94,6 +87,31 @@ impl Assembly<'_> {
         Ok(true)
     }
 
+    /// Stores the spans that the existing file of `length` bytes lacks in a file of their own.
+    fn complete_opus(&self, length: u64, spans: &[Span]) -> io::Result<()> {
+        let head = if length == 0 {
+            Vec::new()
+        } else {
+            self.store.get(self.name, Some(0..length.min(HEAD_BYTES)))?
+        };
+        let present = read_ranges(&head);
+        let is_present = |span: &Span| {
+            present.iter().any(|range| range.start <= span.frames.start && span.frames.end <= range.end)
+        };
+        let missing: Vec<Span> = spans.iter().filter(|span| !is_present(span)).cloned().collect();
+        let frames: u64 = missing.iter().map(|span| span.frames.end - span.frames.start).sum();
+        if frames < LATE_FRAMES_MIN {
+            return Ok(());
+        }
+        let name = late_name(self.name, missing[0].frames.start);
+        self.store_opus(&name, &missing)?;
+        tracing::warn!(
+            file = name,
+            "audio that reached the storage after its recording has a file of its own"
+        );
+        Ok(())
+    }
+
     fn store_opus(&self, name: &str, spans: &[Span]) -> io::Result<()> {
         match self.scratch {
             Some(directory) => self.encode_and_store(name, spans, tempfile::tempfile_in(directory)?),
@@ -108,7 +126,7 @@ impl Assembly<'_> {
         mut file: impl Read + Write + Seek,
     ) -> io::Result<()> {
         let mut out = BufWriter::new(&mut file);
-        let mut opus = OggOpus::new(&mut out)?;
+        let mut opus = OggOpus::new(&mut out, &write_ranges(spans))?;
         io::copy(&mut Audio::new(self.store, self.spool, spans), &mut opus)?;
         opus.finish(Span::end_of(spans))?;
         out.into_inner().map_err(io::IntoInnerError::into_error)?;
@@ -137,6 +155,33 @@ pub fn unassembled_audio(store: &dyn Store, spool: &dyn Spool, name: &str) -> io
     Ok(audio)
 }
 
+/// The comment of an Opus file that says which frames it has: `BANYAN_FRAMES=0-8000,16000-24000;`.
+fn write_ranges(spans: &[Span]) -> String {
+    let mut ranges: Vec<Range<u64>> = Vec::new();
+    for span in spans {
+        match ranges.last_mut() {
+            Some(last) if span.frames.start <= last.end => last.end = last.end.max(span.frames.end),
+            _ => ranges.push(span.frames.clone()),
+        }
+    }
+    let ranges: Vec<String> =
+        ranges.iter().take(RANGES_MAX).map(|range| format!("{}-{}", range.start, range.end)).collect();
+    format!("{RANGES_KEY}{};", ranges.join(","))
+}
+
+/// The frames in that comment; none in a file of release 0.4 or earlier.
+fn read_ranges(head: &[u8]) -> Vec<Range<u64>> {
+    let text = String::from_utf8_lossy(head);
+    let Some((list, _)) = text.split_once(RANGES_KEY).and_then(|(_, rest)| rest.split_once(';')) else {
+        return Vec::new();
+    };
+    let read = |range: &str| {
+        let (start, end) = range.split_once('-')?;
+        Some(start.parse().ok()?..end.parse().ok()?)
+    };
+    list.split(',').filter_map(read).collect()
+}
+
 fn wave_header(frames: u64) -> Vec<u8> {
     let data = u32::try_from(frames * FRAME_BYTES).unwrap_or(u32::MAX).min(u32::MAX - 36);
     // PCM with two channels; the rates of frames and bytes; four bytes a frame and 16 bits a sample.
@@ -153,13 +198,15 @@ struct OggOpus<W: Write> {
 }
 
 impl<W: Write> OggOpus<W> {
-    fn new(out: W) -> io::Result<OggOpus<W>> {
+    fn new(out: W, comment: &str) -> io::Result<OggOpus<W>> {
         let mut writer = PacketWriter::new(out);
         let head =
             [&b"OpusHead\x01\x02"[..], &(PRE_SKIP as u16).to_le_bytes(), &8_000_u32.to_le_bytes(), &[0; 3]]
                 .concat();
         writer.write_packet(head, 1, PacketWriteEndInfo::EndPage, 0)?;
-        writer.write_packet(&b"OpusTags\x06\0\0\0Banyan\0\0\0\0"[..], 1, PacketWriteEndInfo::EndPage, 0)?;
+        let length = (comment.len() as u32).to_le_bytes();
+        let tags = [&b"OpusTags\x06\0\0\0Banyan\x01\0\0\0"[..], &length, comment.as_bytes()].concat();
+        writer.write_packet(tags, 1, PacketWriteEndInfo::EndPage, 0)?;
         Ok(OggOpus { writer, encoder: StereoOpus::default(), pending: Vec::new(), packets: 0 })
     }
 
@@ -206,3 +253,9 @@ impl<W: Write> Write for OggOpus<W> {
 
 /// The encoder's delay of 2.5 ms, at 48 kHz.
 const PRE_SKIP: u64 = 120;
+const RANGES_KEY: &str = "BANYAN_FRAMES=";
+/// So many ranges fit into `HEAD_BYTES`.
+const RANGES_MAX: usize = 500;
+const HEAD_BYTES: u64 = 16 << 10;
+/// Less audio than these 2 s does not get a file of its own. A takeover loses as much.
+const LATE_FRAMES_MIN: u64 = 16_000;

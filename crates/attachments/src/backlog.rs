@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use machine::Instant;
 
-use crate::audio::FRAMES_PER_MS;
 use crate::job::{Lane, Work};
 use crate::names::call_of;
 use crate::spool::Segment;
@@ -47,8 +46,6 @@ struct Entry {
     ended_at: Option<Instant>,
     /// How long after that another node may still store parts.
     grace: Duration,
-    /// Whether much of its audio was only in the spool after it was closed.
-    is_late: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -166,7 +163,7 @@ impl Backlog {
         self.is_shared = is_shared;
         let stores_parts = self.stores_parts();
         for (recording, entry) in &mut self.entries {
-            entry.watch_call(now, is_shared, || call_of(recording).is_some_and(has_ended));
+            entry.watch_call(now, || call_of(recording).is_some_and(has_ended));
             if entry.activity != Activity::Idle || now < entry.retry_at {
                 continue;
             }
@@ -229,11 +226,7 @@ impl Backlog {
         let entry = self.entries.get_mut(&recording)?;
         entry.activity = Activity::Running(now);
         self.files_running += 1;
-        Some(Work::Assemble {
-            recording,
-            segments: entry.segments.drain(..).collect(),
-            is_late: entry.is_late,
-        })
+        Some(Work::Assemble { recording, segments: entry.segments.drain(..).collect() })
     }
 
     pub const fn found_end(&mut self) {
@@ -305,14 +298,11 @@ impl Backlog {
 
 impl Entry {
     /// Notes when the recording was closed, and when its call has ended.
-    fn watch_call(&mut self, now: Instant, is_shared: bool, has_ended: impl Fn() -> bool) {
+    fn watch_call(&mut self, now: Instant, has_ended: impl Fn() -> bool) {
         if self.open_inputs > 0 || self.ended_at.is_some() {
             return;
         }
         let closed_at = *self.closed_at.get_or_insert(now);
-        let frames: u64 = self.segments.iter().map(|segment| segment.frames).sum();
-        let is_stuck = matches!(self.activity, Activity::Running(since) if now.since(since) >= LATE);
-        self.is_late |= is_shared && (is_stuck || Duration::from_millis(frames / FRAMES_PER_MS) >= LATE);
         if has_ended() {
             self.ended_at = Some(now);
         } else if now.since(closed_at) >= LAST_PART_GRACE {
@@ -335,8 +325,7 @@ impl Entry {
 const RETRY_MIN: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(30);
 const OVERDUE: Duration = Duration::from_secs(5);
-/// Less audio than this does not get a file of its own. A takeover loses as much.
-const LATE: Duration = Duration::from_secs(2);
+
 /// The time in which a call's last owner stores its last part.
 const LAST_PART_GRACE: Duration = Duration::from_secs(1);
 /// The time in which it writes the file, if it lives.

@@ -61,7 +61,6 @@ pub(crate) enum Work {
     Assemble {
         recording: String,
         segments: Vec<Segment>,
-        is_late: bool,
     },
     Probe(ProbeSteps),
 }

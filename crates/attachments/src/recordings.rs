@@ -272,9 +272,9 @@ impl Recordings {
                 segment.remove(spool);
                 Ok(Outcome::default())
             }
-            Work::Assemble { recording, segments, is_late } => {
+            Work::Assemble { recording, segments } => {
                 let scratch = self.settings.scratch.as_deref();
-                Assembly { store, spool, scratch, name: recording }.run(segments, *is_late)?;
+                Assembly { store, spool, scratch, name: recording }.run(segments)?;
                 for segment in segments {
                     segment.remove(spool);
                 }

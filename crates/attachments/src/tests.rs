@@ -323,6 +323,28 @@ fn late_audio_is_added_to_the_file_of_another_node_once() {
 }
 
 #[test]
+fn any_node_keeps_the_parts_that_an_opus_file_lacks_and_drops_those_that_it_has() {
+    let disk = TempDir::new().unwrap();
+    let folder = disk.path().join("store/parts/2026-03-01~shop~00000000000000a1.opus");
+    let files_after = |parts: &[Range<u64>]| {
+        fs::create_dir_all(&folder).unwrap();
+        for part in parts.iter().cloned().flatten() {
+            fs::write(folder.join(format!("{:012}-{PART}", part * PART)), [1, 0].repeat(6_400)).unwrap();
+        }
+        let mut node = Node::single(&disk, 100);
+        node.has_call_ended = true;
+        node.run_for(60);
+        assert!(!folder.exists());
+        let mut files = node.store.list("2026-03-01/shop/").unwrap();
+        files.sort();
+        files.iter().map(|name| name.replace("2026-03-01/shop/00000000000000a1", "")).collect::<Vec<_>>()
+    };
+    assert_eq!(files_after(&[0..6, 12..14]), [".opus"]);
+    assert_eq!(files_after(&[0..6, 12..13]), [".opus"]);
+    assert_eq!(files_after(&[4..8, 8..13]), [".late-000000019200.opus", ".opus"]);
+}
+
+#[test]
 fn a_storage_that_hangs_takes_a_fixed_number_of_jobs_and_is_reported() {
     let disk = TempDir::new().unwrap();
     let mut node = Node::start(&disk, 1, "store", &[2], 1_000);
