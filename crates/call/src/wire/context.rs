@@ -128,7 +128,9 @@ impl Secret {
     /// The key that signs a trunk's streams and ends its calls: `stream_TRUNK_HEX`. It names the trunk, so that it can
     /// be verified without trying the keys of all trunks.
     pub fn stream_key(&self, trunk: &Trunk) -> String {
-        let purpose = format!("banyan stream {} {}", trunk.delivery.stream_key, trunk.name);
+        // Another customer may get a trunk of the same name.
+        let tenant = trunk.tenant.as_deref().unwrap_or_default();
+        let purpose = format!("banyan stream {} {} {tenant}", trunk.delivery.stream_key, trunk.name);
         let key = auth::derive(&self.0, purpose.as_bytes());
         let hex: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
         format!("{STREAM_KEY_PREFIX}{}_{hex}", trunk.name)
