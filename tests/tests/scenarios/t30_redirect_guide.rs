@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
-use tests::node::Node;
 use rustix::process::Signal;
+use tests::node::Node;
 use tests::process::Process;
 use tests::record::Record;
 use tests::resources::caller;
