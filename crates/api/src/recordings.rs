@@ -25,9 +25,8 @@ use crate::byte_range::{self, Selection};
 use crate::cdrs;
 use crate::problem::Problem;
 
-/// Where to look for a recording.
+/// Where to look for a recording. Other parameters are ignored, since players add their own.
 #[derive(Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct RecordingQuery {
     /// The day on which the call began, as YYYY-MM-DD in UTC. It narrows the search for a call whose CDR is gone
     day: Option<String>,
