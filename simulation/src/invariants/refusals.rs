@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use call::Flow;
 use cluster::State;
 use machine::Instant;
 use node::NodeHandle;
@@ -127,8 +128,9 @@ impl Invariant for NoFalseRefusal {
             return None;
         }
         self.effects.limit(number);
-        // A conversation checks each refusal against the legs that its tenant has.
-        if sent.is_of_conversation() {
+        // A conversation checks each refusal against the legs that its tenant has. Only conversations place calls.
+        let is_placed = sent.to.ip() == Flow::INTERNAL.ip();
+        if is_placed || sent.is_of_conversation() {
             return None;
         }
         let sender = |node: &&NodeHandle| node.cluster().node().0 == sent.life.node();
