@@ -129,6 +129,38 @@ pub const ALL: &[KnownFailure] = &[
         circumstances: &[],
         faults: &[Kind::CopyRestored],
     },
+    KnownFailure {
+        name: "options-overtaken-by-reinvite",
+        plans: &["options-overtaken-by-reinvite"],
+        invariant: "I-12",
+        texts: &["call #999", "OPTIONS has CSeq 66 after 67"],
+        circumstances: &[],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "bye-waits-for-lease",
+        plans: &["bye-waits-for-lease"],
+        invariant: "I-19",
+        texts: &["sends BYE", "is newer; the request had waited for a lease"],
+        circumstances: &[],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "callee-left-ringing",
+        plans: &["callee-left-ringing"],
+        invariant: "I-15",
+        texts: &["ends at 75238 ms", "PRACK is missing"],
+        circumstances: &[],
+        faults: &[],
+    },
+    KnownFailure {
+        name: "short-bill-after-clock-jump",
+        plans: &["short-bill-after-clock-jump"],
+        invariant: "I-71",
+        texts: &["a wrong duration is billed", "14.2", "for 27.305s"],
+        circumstances: &["wrong-clock", "cluster-changed"],
+        faults: &[Kind::ClockJump],
+    },
 ];
 
 /// The entry whose invariant and text a violation has, whatever the faults were.
