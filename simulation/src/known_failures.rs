@@ -157,9 +157,17 @@ pub const ALL: &[KnownFailure] = &[
         name: "short-bill-after-clock-jump",
         plans: &["short-bill-after-clock-jump"],
         invariant: "I-71",
-        texts: &["a wrong duration is billed", "14.2", "for 27.305s"],
+        texts: &["a wrong duration is billed", "(100300, 14.2|(900640, 31.1", "for 27.305s|for 33.1s"],
         circumstances: &["wrong-clock", "cluster-changed"],
         faults: &[Kind::ClockJump],
+    },
+    KnownFailure {
+        name: "listener-lost-in-delayed-recode",
+        plans: &["listener-ended-by-codec-change"],
+        invariant: "I-68",
+        texts: &["Listener is incomplete", "stream-failed:codec", "44 of 98 frames"],
+        circumstances: &["recoded", "cluster-changed"],
+        faults: &[],
     },
 ];
 
