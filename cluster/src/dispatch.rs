@@ -24,6 +24,9 @@ pub trait FrameSink: Send + Sync + 'static {
 
     /// A query or its response has arrived.
     fn asked(&self, from: NodeId, bytes: Vec<u8>);
+
+    /// A frame from another node's spool of recordings has arrived.
+    fn spool_frame(&self, from: NodeId, bytes: Vec<u8>);
 }
 
 /// Discards all frames.
@@ -31,6 +34,8 @@ impl FrameSink for () {
     fn forwarded(&self, _: NodeId, _: Vec<u8>) {}
 
     fn asked(&self, _: NodeId, _: Vec<u8>) {}
+
+    fn spool_frame(&self, _: NodeId, _: Vec<u8>) {}
 }
 
 /// Reads the links of one node.
@@ -95,7 +100,9 @@ impl Dispatch {
     }
 
     fn take(&self, answers: &mut PendingAnswers, event: LinkEvent, cx: &mut Context<'_>) {
-        if let LinkEvent::Frame { from, .. } = &event
+        // The spool has a thread of its own, so its frames don't show that the node still serves calls.
+        if let LinkEvent::Frame { from, purpose, .. } = &event
+            && *purpose != Purpose::Spool
             && !self.raft.has_lost_its_disk(NodeId(*from))
         {
             self.leases.heard(NodeId(*from));
@@ -117,6 +124,9 @@ impl Dispatch {
             }
             LinkEvent::Frame { from, purpose: Purpose::Query, bytes } => {
                 self.sink.asked(NodeId(from), bytes);
+            }
+            LinkEvent::Frame { from, purpose: Purpose::Spool, bytes } => {
+                self.sink.spool_frame(NodeId(from), bytes);
             }
             LinkEvent::Frame { from, purpose: Purpose::Raft | Purpose::Snapshot, bytes } => {
                 let from = NodeId(from);

@@ -40,6 +40,8 @@ pub struct MemoryFrames {
 
 struct State {
     rng: Rng,
+    /// Draws the delays of the spools' frames, so that recordings don't change the timing of the other frames.
+    spool_rng: Rng,
     /// Counts connections, attempts and silences.
     serial: u64,
     nodes: BTreeMap<u64, Node>,
@@ -158,6 +160,14 @@ impl State {
         min + Duration::from_nanos(self.rng.below(max.saturating_sub(min).as_nanos() as u64 + 1))
     }
 
+    fn frame_delay(&mut self, key: Key, purpose: Purpose) -> Duration {
+        if purpose != Purpose::Spool {
+            return self.delay(key);
+        }
+        let Latency { min, max } = self.pair(key).latency;
+        min + Duration::from_nanos(self.spool_rng.below(max.saturating_sub(min).as_nanos() as u64 + 1))
+    }
+
     fn is_open(&self, from: u64, to: u64) -> bool {
         !self.cuts.contains_key(&(from, to))
     }
@@ -209,6 +219,7 @@ impl Links {
         rng: Rng,
     ) -> Arc<Links> {
         let state = State {
+            spool_rng: Rng::from_u64(0),
             rng,
             serial: 0,
             nodes: BTreeMap::new(),
@@ -520,7 +531,8 @@ impl Links {
         if let Some(frames) = state.slowed.get_mut(&key(from, to)) {
             *frames += 1;
         }
-        let (now, delay) = (self.clock.now(), state.delay(key(from, to)));
+        let now = self.clock.now();
+        let delay = state.frame_delay(key(from, to), purpose);
         let not_before = if from < to { Instant::ZERO } else { state.pair(key(from, to)).confirmed + TICK };
         let Some(lane) = state.lane(from, to, purpose, connection) else { return false };
         let cost = bytes.len() + OVERHEAD;
@@ -664,6 +676,7 @@ const fn word(purpose: Purpose) -> &'static str {
         Purpose::Forward => "forward",
         Purpose::Snapshot => "snapshot",
         Purpose::Query => "query",
+        Purpose::Spool => "spool",
     }
 }
 

@@ -128,9 +128,14 @@ pub(super) async fn serve(
 /// Writes what is queued for a purpose. Ends with the connection.
 async fn write(connection: Connection, purpose: Purpose, lanes: Arc<Lanes>) -> Option<Refusal> {
     let lane = lane_of(&lanes, purpose);
+    // Releases up to 0.4 don't know this purpose. They are sent none of its frames, and so never see its stream.
+    let first = if purpose == Purpose::Spool { Some(lane.next().await) } else { None };
     let mut stream = connection.open_uni().await.ok()?;
     stream.set_priority(priority(purpose)).ok()?;
     stream.write_all(&[tag(purpose)]).await.ok()?;
+    if let Some(mut joined) = first {
+        stream.write_all_chunks(&mut joined.pieces).await.ok()?;
+    }
     loop {
         let mut joined = lane.next().await;
         stream.write_all_chunks(&mut joined.pieces).await.ok()?;

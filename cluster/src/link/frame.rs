@@ -95,6 +95,7 @@ pub(super) const fn tag(purpose: Purpose) -> u8 {
         Purpose::Forward => b'f',
         Purpose::Snapshot => b's',
         Purpose::Query => b'q',
+        Purpose::Spool => b'a',
     }
 }
 
@@ -103,13 +104,14 @@ pub(super) fn purpose(byte: u8) -> Option<Purpose> {
     Purpose::ALL.into_iter().find(|purpose| tag(*purpose) == byte)
 }
 
-/// Stream priority under congestion: heartbeats come first, snapshots last.
+/// Stream priority under congestion: heartbeats come first, snapshots and audio last.
 pub(super) const fn priority(purpose: Purpose) -> i32 {
     match purpose {
         Purpose::Raft => 3,
         Purpose::Forward => 2,
         Purpose::Query => 1,
         Purpose::Snapshot => 0,
+        Purpose::Spool => -1,
     }
 }
 

@@ -65,12 +65,13 @@ pub(super) type Lanes = [Lane; Purpose::ALL.len()];
 
 /// The lane of a purpose.
 pub(super) const fn lane_of(lanes: &Lanes, purpose: Purpose) -> &Lane {
-    let [raft, forward, snapshot, query] = lanes;
+    let [raft, forward, snapshot, query, spool] = lanes;
     match purpose {
         Purpose::Raft => raft,
         Purpose::Forward => forward,
         Purpose::Snapshot => snapshot,
         Purpose::Query => query,
+        Purpose::Spool => spool,
     }
 }
 

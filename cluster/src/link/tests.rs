@@ -111,13 +111,13 @@ async fn two_nodes_link_and_each_purpose_keeps_its_order() {
         }
     }
     let mut next = std::collections::BTreeMap::<Purpose, u8>::new();
-    for _ in 0..400 {
+    for _ in 0..500 {
         let LinkEvent::Frame { from: 1, purpose, bytes } = two.event().await else { panic!("no frame of 1") };
         let expected = next.entry(purpose).or_default();
         assert_eq!(bytes, [*expected], "{purpose:?}");
         *expected += 1;
     }
-    assert_eq!(next.into_values().collect::<Vec<_>>(), [100; 4]);
+    assert_eq!(next.into_values().collect::<Vec<_>>(), [100; 5]);
 }
 
 #[tokio::test]

@@ -14,11 +14,14 @@ pub enum Purpose {
     Snapshot,
     /// Operators' queries and their responses.
     Query,
+    /// Copies of the audio that waits for the storage of recordings. Releases up to 0.4 close a link that carries one.
+    Spool,
 }
 
 impl Purpose {
     /// All of them.
-    pub const ALL: [Purpose; 4] = [Purpose::Raft, Purpose::Forward, Purpose::Snapshot, Purpose::Query];
+    pub const ALL: [Purpose; 5] =
+        [Purpose::Raft, Purpose::Forward, Purpose::Snapshot, Purpose::Query, Purpose::Spool];
 }
 
 /// The id and address of a cluster node.

@@ -146,4 +146,6 @@ impl FrameSink for ApplyListener {
             parts.reporter.asked(from, &bytes);
         }
     }
+
+    fn spool_frame(&self, _: NodeId, _: Vec<u8>) {}
 }

@@ -111,7 +111,7 @@ fn frames_of_a_purpose_keep_their_order() {
                 seen.iter().filter(|it| matches!(it, LinkEvent::Frame { purpose: p, .. } if *p == purpose));
             assert!(mine.eq((0..50).map(|n| frame(1, purpose, n)).collect::<Vec<_>>().iter()), "{purpose:?}");
         }
-        assert_eq!(seen.len(), 200);
+        assert_eq!(seen.len(), 250);
     });
 }
 
