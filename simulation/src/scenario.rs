@@ -419,15 +419,12 @@ async fn leftovers(site: &mut Site<'_>, before: &[usize]) -> Option<String> {
     })
 }
 
-/// After an outage, waits until the audio in the spools is in its files. What is missing then is judged as lost.
+/// Waits until the audio in the spools is in its files. What is missing then is judged as lost.
 async fn finish_uploads(site: &mut Site<'_>) {
-    if site.plan.outages.is_empty() {
-        return;
-    }
     let is_uploading = |site: &Site<'_>| {
         site.members.alive().iter().filter_map(|node| node.config().recordings.as_ref()).any(|recordings| {
             let status = recordings.status();
-            status.spool_bytes > 0 || status.backlog > 0
+            status.spool_bytes > 0 || status.copy_bytes > 0 || status.backlog > 0
         })
     };
     let deadline = site.world.clock.now() + LINGER_MAX;

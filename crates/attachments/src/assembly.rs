@@ -143,10 +143,10 @@ impl Assembly<'_> {
 pub fn unassembled_audio(store: &dyn Store, spool: &dyn Spool, name: &str) -> io::Result<Vec<u8>> {
     let mut segments = Vec::new();
     for (file, length) in spool.list()? {
-        if let Some((recording, _, segment)) = Segment::recover(file, length)
-            && recording == name
+        if let Some(found) = Segment::recover(file, length)
+            && found.recording == name
         {
-            segments.push(segment);
+            segments.push(found.segment);
         }
     }
     let spans = Span::all(&store.list(&folder_of(name))?, &segments);

@@ -44,9 +44,9 @@ struct Input {
 /// How this node's audio follows that of the call's earlier owners.
 #[derive(Clone, Copy)]
 enum Start {
-    /// The storage is being asked for their parts. The audio waits until this time at most, which the next check sets.
+    /// The storage is being asked for their parts. The audio waits since this time, which the next check sets.
     Unknown(Option<Instant>),
-    /// [`Input::end`] is the end of their parts.
+    /// [`Input::end`] is the end of their audio. Other nodes may still raise it, until there is audio to spool.
     Found,
     /// The audio is moved by this number of frames.
     Shifted(u64),
@@ -106,8 +106,17 @@ impl Inputs {
             && matches!(input.start, Start::Unknown(_))
         {
             input.start = Start::Found;
-            input.end = end;
+            input.end = input.end.max(end);
             self.ready.insert(number);
+        }
+    }
+
+    /// Takes the end of the audio that a spool has of earlier owners.
+    pub fn raise_earlier_end(&mut self, recording: &str, end: u64) {
+        for input in self.all.values_mut() {
+            if !matches!(input.start, Start::Shifted(_)) && input.file.name == recording {
+                input.end = input.end.max(end);
+            }
         }
     }
 
@@ -129,6 +138,9 @@ impl Inputs {
     /// Takes an input's audio. This node has spooled the same recording up to `spooled_end` before.
     pub fn take_batch(&mut self, number: u64, spooled_end: u64) -> Option<Batch> {
         let input = self.all.get_mut(&number)?;
+        if input.queued.is_empty() && !input.is_closed {
+            return None;
+        }
         let shift = match input.start {
             Start::Shifted(shift) => shift,
             Start::Unknown(_) | Start::Found => {
@@ -180,8 +192,9 @@ impl Inputs {
     pub fn check(&mut self, now: Instant, delay: impl Fn(&str) -> Option<AttachmentEvent>) -> Vec<String> {
         let mut delayed = Vec::new();
         for (number, input) in &mut self.all {
-            if let Start::Unknown(deadline) = &mut input.start
-                && now >= *deadline.get_or_insert(now + HOLD_MAX)
+            let hold_max = if input.end > 0 { HOLD_MAX_IF_KNOWN } else { HOLD_MAX };
+            if let Start::Unknown(since) = &mut input.start
+                && now.since(*since.get_or_insert(now)) >= hold_max
             {
                 input.start = Start::Found;
                 self.ready.insert(*number);
@@ -211,5 +224,7 @@ pub(crate) const FAILED: AttachmentEvent = AttachmentEvent::Failed("storage");
 /// The length of an input's queue: 16 s of audio, or 0.5 MB.
 const QUEUED_MAX: usize = 40;
 const HOLD_MAX: Duration = Duration::from_secs(5);
+/// The same if a spool has earlier audio, which is most likely the latest.
+const HOLD_MAX_IF_KNOWN: Duration = Duration::from_millis(400);
 /// 20 ms.
 const GAP_MIN: u64 = 160;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use env::Clock;
 
 use crate::job::Lane;
-use crate::recordings::Recordings;
+use crate::recordings::{Recordings, SendFrame};
 
 /// Starts the threads. Those that assemble and encode files call `lower_priority` first.
 ///
@@ -17,12 +17,15 @@ use crate::recordings::Recordings;
 pub fn start_pool(
     recordings: &Arc<Recordings>,
     clock: &Arc<dyn Clock>,
+    send: SendFrame,
     lower_priority: fn(),
 ) -> io::Result<()> {
-    spawn("spool", recordings, |recordings| {
+    let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+    let spool_clock = clock.clone();
+    spawn("spool", recordings, move |recordings| {
         loop {
-            recordings.wait_for_audio();
-            recordings.spool_audio();
+            runtime.block_on(recordings.spool_work());
+            recordings.write_spool(spool_clock.now(), &send);
         }
     })?;
     spawn("spool-sync", recordings, |recordings| {

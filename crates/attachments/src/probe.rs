@@ -18,8 +18,10 @@ pub(crate) struct Prober {
     /// When the last probe began.
     began_at: Option<Instant>,
     is_running: bool,
-    /// Whether a job has failed since then.
-    has_job_failed: bool,
+    /// Whether a failed job or another node has asked for a probe since then.
+    is_requested: bool,
+    /// When the last successful one began.
+    worked_at: Option<Instant>,
     written_at: Option<Instant>,
     searched_at: Option<Instant>,
     failure: Option<io::Error>,
@@ -45,13 +47,13 @@ impl Prober {
         }
     }
 
-    pub const fn job_failed(&mut self) {
-        self.has_job_failed = true;
+    pub const fn request_probe(&mut self) {
+        self.is_requested = true;
     }
 
     pub fn poll(&mut self, now: Instant) -> Option<ProbeSteps> {
         let is_older = |at: Option<Instant>, age: Duration| at.is_none_or(|at| now.since(at) >= age);
-        let is_in_doubt = self.has_job_failed || self.failure.is_some();
+        let is_in_doubt = self.is_requested || self.failure.is_some();
         let interval = match (is_in_doubt, self.is_paid_by_request) {
             (true, _) => INTERVAL_IN_DOUBT,
             (false, true) => PAID_INTERVAL,
@@ -62,7 +64,7 @@ impl Prober {
         }
         self.is_running = true;
         self.began_at = Some(now);
-        self.has_job_failed = false;
+        self.is_requested = false;
         Some(ProbeSteps {
             writes: is_in_doubt || !self.is_paid_by_request || is_older(self.written_at, PAID_WRITE_INTERVAL),
             searches: is_older(self.searched_at, SEARCH_INTERVAL),
@@ -72,6 +74,7 @@ impl Prober {
     /// Takes the nodes that a probe has found. Returns whether the storage has recovered.
     pub fn succeeded(&mut self, now: Instant, steps: ProbeSteps, nodes: &[u64]) -> bool {
         self.is_running = false;
+        self.worked_at = self.began_at;
         if steps.writes {
             self.written_at = Some(now);
         }
@@ -104,6 +107,12 @@ impl Prober {
         if self.failure.is_some() { Some(now) } else { self.recovered_at }
     }
 
+    /// When the storage was last seen to work, unless it fails or has only just recovered.
+    pub fn worked_at(&self, now: Instant) -> Option<Instant> {
+        let is_steady = self.recovered_at(now).is_none_or(|at| now.since(at) >= OUTAGE_GRACE);
+        if is_steady { self.worked_at } else { None }
+    }
+
     /// Whether the storage has not been mounted since the start. Unlike an outage, that is unlikely to end by itself.
     pub fn was_never_mounted(&self) -> bool {
         let is_unmounted = self.failure().is_some_and(|error| error.kind() == io::ErrorKind::NotConnected);
@@ -133,6 +142,8 @@ pub(crate) fn run(store: &dyn Store, node: u64, steps: ProbeSteps) -> io::Result
 }
 
 const CONTENT: &str = "A Banyan node writes this file to test its storage of recordings.\n";
+/// The time in which the other nodes notice that the storage has recovered.
+pub(crate) const OUTAGE_GRACE: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(5);
 const INTERVAL: Duration = Duration::from_secs(10);
 const INTERVAL_IN_DOUBT: Duration = Duration::from_secs(1);

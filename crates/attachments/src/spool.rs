@@ -1,11 +1,13 @@
 //! The spool: audio on the node's own disk, until the storage has it.
 //!
 //! It consists of segments. Each is a file `NAME@OFFSET.NUMBER`, with `~` for each `/` of the recording's name, and holds
-//! consecutive frames without a header. So whatever a crash leaves of a segment is valid.
+//! consecutive frames without a header. So whatever a crash leaves of a segment is valid. The name of a copy of another
+//! node's audio begins with `copy-NODE-BOOT~`.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -20,8 +22,8 @@ pub trait Spool: Send + Sync {
     fn list(&self) -> io::Result<Vec<(String, u64)>>;
     /// Appends to a file, which is created if need be.
     fn append(&self, file: &str, bytes: &[u8]) -> io::Result<()>;
-    /// At most the first `length` bytes of a file.
-    fn read(&self, file: &str, length: u64) -> io::Result<Vec<u8>>;
+    /// A range of a file, or as much of it as there is.
+    fn read(&self, file: &str, range: Range<u64>) -> io::Result<Vec<u8>>;
     /// Deletes a file.
     fn remove(&self, file: &str) -> io::Result<()>;
     /// The number of bytes that the disk can spare.
@@ -72,9 +74,12 @@ impl Spool for SpoolDirectory {
         Ok(())
     }
 
-    fn read(&self, file: &str, length: u64) -> io::Result<Vec<u8>> {
-        let mut bytes = Vec::new();
-        File::open(self.path.join(file))?.take(length).read_to_end(&mut bytes)?;
+    fn read(&self, file: &str, range: Range<u64>) -> io::Result<Vec<u8>> {
+        let mut file = File::open(self.path.join(file))?;
+        file.seek(SeekFrom::Start(range.start))?;
+        let length = range.end - range.start;
+        let mut bytes = Vec::with_capacity(length as usize);
+        file.take(length).read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 
@@ -113,16 +118,40 @@ pub(crate) struct Segment {
     pub is_sealed: bool,
 }
 
+/// The process whose audio a copy has. A node's next process may have lost that audio, so it does not speak for the copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Owner {
+    pub node: u64,
+    pub boot: u64,
+}
+
+/// A segment that an earlier process has left.
+pub(crate) struct Recovered {
+    /// `None` for this node's own audio.
+    pub owner: Option<Owner>,
+    pub recording: String,
+    pub number: u64,
+    pub segment: Segment,
+}
+
 impl Segment {
-    /// An empty segment. No other file of the spool has its `number`.
-    pub fn new(recording: &str, offset: u64, number: u64) -> Segment {
-        let file = format!("{}@{offset:012}.{number}", recording.replace('/', "~"));
+    /// An empty segment, which is a copy if it has an `owner`. No other segment of its kind has its `number`.
+    pub fn new(owner: Option<Owner>, recording: &str, offset: u64, number: u64) -> Segment {
+        let prefix = owner.map(|Owner { node, boot }| format!("{COPY}{node}-{boot}~")).unwrap_or_default();
+        let file = format!("{prefix}{}@{offset:012}.{number}", recording.replace('/', "~"));
         Segment { file, offset, frames: 0, is_sealed: false }
     }
 
-    /// The segment in a file that an earlier process has left, with its recording and its number.
-    pub fn recover(file: String, length: u64) -> Option<(String, u64, Segment)> {
-        let (recording, rest) = file.rsplit_once('@')?;
+    /// The segment in a file; `None` for a foreign file.
+    pub fn recover(file: String, length: u64) -> Option<Recovered> {
+        let (name, rest) = file.rsplit_once('@')?;
+        let (owner, recording) = match name.strip_prefix(COPY).and_then(|name| name.split_once('~')) {
+            Some((owner, recording)) => {
+                let (node, boot) = owner.split_once('-')?;
+                (Some(Owner { node: node.parse().ok()?, boot: boot.parse().ok()? }), recording)
+            }
+            None => (None, name),
+        };
         let recording = recording.replace('~', "/");
         call_of(&recording)?;
         let (offset, number) = rest.split_once('.')?;
@@ -132,7 +161,12 @@ impl Segment {
             return None;
         }
         let frames = (length / FRAME_BYTES).min(2 * Segment::FRAMES_MAX);
-        Some((recording, number, Segment { file, offset, frames, is_sealed: true }))
+        Some(Recovered {
+            owner,
+            recording,
+            number,
+            segment: Segment { file, offset, frames, is_sealed: true },
+        })
     }
 
     /// A segment of this length, a minute, takes no more.
@@ -142,13 +176,41 @@ impl Segment {
         self.offset + self.frames
     }
 
+    pub const fn range(&self) -> Range<u64> {
+        self.offset..self.end()
+    }
+
+    /// Whether audio from the frame `offset` on can be appended.
+    pub const fn continues_at(&self, offset: u64) -> bool {
+        !self.is_sealed && self.end() == offset && self.frames < Segment::FRAMES_MAX
+    }
+
+    /// Appends whole frames. After a failure it is sealed, and its file is deleted if it has no frames.
+    pub fn append(&mut self, spool: &dyn Spool, bytes: &[u8]) -> io::Result<()> {
+        if let Err(error) = spool.append(&self.file, bytes) {
+            self.is_sealed = true;
+            if self.frames == 0 {
+                self.remove(spool);
+            }
+            return Err(error);
+        }
+        self.frames += bytes.len() as u64 / FRAME_BYTES;
+        Ok(())
+    }
+
+    /// Some of its frames.
+    pub fn read_frames(&self, spool: &dyn Spool, frames: &Range<u64>) -> io::Result<Vec<u8>> {
+        let position = |frame: u64| (frame - self.offset) * FRAME_BYTES;
+        spool.read(&self.file, position(frames.start)..position(frames.end))
+    }
+
     pub const fn bytes(&self) -> u64 {
         self.frames * FRAME_BYTES
     }
 
     /// Its audio. That of a deleted file is empty, since waiting would only hold up the rest of the recording.
     pub fn read(&self, spool: &dyn Spool) -> io::Result<Vec<u8>> {
-        match spool.read(&self.file, self.bytes()) {
+        match self.read_frames(spool, &self.range()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 tracing::error!(file = self.file, "a file has disappeared from the spool; its audio is lost");
                 Ok(Vec::new())
@@ -165,3 +227,5 @@ impl Segment {
         }
     }
 }
+
+const COPY: &str = "copy-";

@@ -11,8 +11,12 @@ pub struct Status {
     pub nodes_elsewhere: Vec<u64>,
     /// The number of uploads that have failed since the start.
     pub failed_uploads: u64,
-    /// The bytes in the spool.
+    /// The bytes of this node's own audio in the spool.
     pub spool_bytes: u64,
+    /// The bytes of other nodes' audio in the spool.
+    pub copy_bytes: u64,
+    /// In a cluster, the number of recordings with audio that is in this node's spool alone.
+    pub single_copies: u64,
     /// The most that the spool may hold, given its limit and the free disk space.
     pub spool_capacity: u64,
     /// The number of ended calls that have no file yet.
@@ -36,6 +40,13 @@ impl Status {
                 "{} recordings have no file yet, the first since {} minutes; see the log for the storage's errors",
                 self.backlog,
                 self.backlog_age.as_secs() / 60
+            ));
+        }
+        if self.store_failure.is_some() && self.single_copies > 0 {
+            problems.push(format!(
+                "{} recordings have no copy on another node, and are lost with this node's disk; check the other nodes \
+                 and the space in their spools",
+                self.single_copies
             ));
         }
         if !self.nodes_elsewhere.is_empty() {

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, Read};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -13,20 +13,22 @@ use machine::Instant;
 use tempfile::TempDir;
 
 use crate::{
-    Directory, FindError, Lane, Membership, PROBES, RecordingSettings, Recordings, SpoolDirectory, Store,
-    lock,
+    Directory, FindError, Lane, Membership, PROBES, RecordingSettings, Recordings, SendFrame, SpoolDirectory,
+    Store, lock,
 };
 
-const NAME: &str = "2026-03-01/shop/00000000000000a1.wav";
+pub(crate) const NAME: &str = "2026-03-01/shop/00000000000000a1.wav";
 /// The frames of a part.
-const PART: u64 = 3_200;
+pub(crate) const PART: u64 = 3_200;
 const FAILED: AttachmentEvent = AttachmentEvent::Failed("storage");
 
+static BOOTS: AtomicU64 = AtomicU64::new(0);
+
 /// A directory that can fail, and that notes the names of the recordings and parts that are written.
-struct Watched {
+pub(crate) struct Watched {
     directory: Directory,
     fails: AtomicBool,
-    written: Mutex<Vec<String>>,
+    pub written: Mutex<Vec<String>>,
 }
 
 impl Store for Watched {
@@ -75,27 +77,29 @@ impl Feedback for Events {
 }
 
 /// One process of a node.
-struct Node {
-    recordings: Arc<Recordings>,
-    store: Arc<Watched>,
+pub(crate) struct Node {
+    pub recordings: Arc<Recordings>,
+    pub store: Arc<Watched>,
     root: PathBuf,
-    spool: PathBuf,
-    membership: Membership,
+    pub spool: PathBuf,
+    pub membership: Membership,
     events: Arc<Events>,
-    now: Instant,
+    pub now: Instant,
     has_call_ended: bool,
 }
 
 impl Node {
     /// The node `id`, whose spool has room for `parts_max` parts, with the storage at `root` below `disk`.
-    fn start(disk: &TempDir, id: u64, root: &str, peers: &[u64], parts_max: u64) -> Node {
+    pub fn new(disk: &TempDir, id: u64, root: &str, peers: &[u64], parts_max: u64) -> Node {
         let root = disk.path().join(root);
         let spool = disk.path().join(format!("spool-{id}"));
-        let membership = Membership { is_shared: !peers.is_empty(), probing: peers.to_vec() };
+        let membership =
+            Membership { is_shared: !peers.is_empty(), probing: peers.to_vec(), replicating: Vec::new() };
         let directory = Directory::new(root.clone(), spool.join("directory"), membership.is_shared);
         let store = Arc::new(Watched { directory, fails: AtomicBool::new(false), written: Mutex::default() });
         let settings = RecordingSettings {
             node: id,
+            boot: BOOTS.fetch_add(1, Ordering::Relaxed),
             spool_bytes_max: parts_max * PART * 4,
             scratch: None,
             keep_days: 0,
@@ -103,16 +107,12 @@ impl Node {
         let files = Box::new(SpoolDirectory::open(spool.clone()).expect("a folder"));
         let recordings = Recordings::new(store.clone(), files, settings).expect("a spool");
         let events = Arc::default();
-        let mut node = Node {
-            recordings,
-            store,
-            root,
-            spool,
-            membership,
-            events,
-            now: Instant::ZERO,
-            has_call_ended: false,
-        };
+        Node { recordings, store, root, spool, membership, events, now: Instant::ZERO, has_call_ended: false }
+    }
+
+    /// The same after its first second. Its `peers` keep no copies, as those of release 0.4.
+    fn start(disk: &TempDir, id: u64, root: &str, peers: &[u64], parts_max: u64) -> Node {
+        let mut node = Node::new(disk, id, root, peers, parts_max);
         node.run_for(1);
         node
     }
@@ -121,7 +121,7 @@ impl Node {
         Node::start(disk, 1, "store", &[], parts_max)
     }
 
-    fn open(&self, name: &str, first_part: u64) -> Box<dyn Consumer> {
+    pub fn open(&self, name: &str, first_part: u64) -> Box<dyn Consumer> {
         let file = FileRecording { name: name.to_owned(), offset: Duration::from_millis(400 * first_part) };
         self.recordings.open(&file, self.events.clone())
     }
@@ -141,10 +141,23 @@ impl Node {
         self.run_for(1);
     }
 
+    /// Returns the frames for other nodes.
+    pub fn write_spool(&self) -> Vec<(u64, Vec<u8>)> {
+        let frames = Arc::new(Mutex::new(Vec::new()));
+        let sent = frames.clone();
+        let send: SendFrame = Arc::new(move |to, frame| {
+            lock(&sent).push((to, frame));
+            true
+        });
+        self.recordings.write_spool(self.now, &send);
+        std::mem::take(&mut lock(&frames))
+    }
+
     fn tend(&mut self) {
         self.now += Recordings::TEND_INTERVAL;
-        self.recordings.spool_audio();
+        self.write_spool();
         self.recordings.tend(self.now, &self.membership, &|_| self.has_call_ended);
+        assert_eq!(self.write_spool(), [], "nothing is sent to nodes that keep no copies");
     }
 
     fn step(&mut self) {
@@ -163,12 +176,12 @@ impl Node {
         }
     }
 
-    fn set_failing(&self, fails: bool) {
+    pub fn set_failing(&self, fails: bool) {
         self.store.fails.store(fails, Ordering::Relaxed);
     }
 
     /// The value of the samples in each 400 ms of the file.
-    fn file(&self) -> Vec<i16> {
+    pub fn file(&self) -> Vec<i16> {
         let bytes = fs::read(self.root.join(NAME)).expect("the file is written");
         assert_eq!(bytes[40..44], (bytes.len() as u32 - 44).to_le_bytes());
         let value = |part: &[u8]| {
@@ -178,16 +191,16 @@ impl Node {
         bytes[44..].chunks(PART as usize * 4).map(value).collect()
     }
 
-    fn segments(&self) -> Vec<PathBuf> {
+    pub fn segments(&self) -> Vec<PathBuf> {
         let paths = fs::read_dir(&self.spool).expect("a folder").map(|entry| entry.expect("a file").path());
         paths.filter(|path| path.to_string_lossy().contains(".wav@")).collect()
     }
 
-    fn events(&self) -> Vec<AttachmentEvent> {
+    pub fn events(&self) -> Vec<AttachmentEvent> {
         lock(&self.events.0).clone()
     }
 
-    fn problems(&self) -> String {
+    pub fn problems(&self) -> String {
         self.recordings.status().problems().join("\n")
     }
 }

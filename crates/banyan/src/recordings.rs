@@ -10,7 +10,8 @@ use attachments::{
 };
 use config::node::NodeFile;
 use config::recording::RecordingSection;
-use env::Clock;
+use env::{Clock, Entropy as _};
+use node::world::SystemEntropy;
 use node::{NodeConfig, NodeHandle};
 
 use crate::failure::{Failure, Result};
@@ -20,8 +21,11 @@ pub fn configure(file: &NodeFile, config: &mut NodeConfig) -> Result<()> {
     let Some(section) = &file.recording else { return Ok(()) };
     let folder = file.node.data_dir.join("spool");
     let store = open_store(section, &folder, file.cluster.is_some())?;
+    let mut boot = [0; 8];
+    SystemEntropy.fill(&mut boot);
     let settings = RecordingSettings {
         node: config.id.0,
+        boot: u64::from_le_bytes(boot),
         spool_bytes_max: u64::from(section.spool_mib) << 20,
         scratch: Some(folder.clone()),
         keep_days: section.keep_days,
@@ -65,7 +69,7 @@ pub fn start(node: &NodeHandle, clock: Arc<dyn Clock>) -> Result<()> {
 }
 
 fn spawn_threads(node: NodeHandle, recordings: Arc<Recordings>, clock: Arc<dyn Clock>) -> io::Result<()> {
-    attachments::start_pool(&recordings, &clock, node::world::step_behind_calls)?;
+    attachments::start_pool(&recordings, &clock, node.spool_link(), node::world::step_behind_calls)?;
     let retention = {
         let node = node.clone();
         let recordings = recordings.clone();

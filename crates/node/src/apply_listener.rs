@@ -147,5 +147,11 @@ impl FrameSink for ApplyListener {
         }
     }
 
-    fn spool_frame(&self, _: NodeId, _: Vec<u8>) {}
+    fn spool_frame(&self, from: NodeId, bytes: Vec<u8>) {
+        if let Some(parts) = self.parts()
+            && let Some(recordings) = &parts.site.config.recordings
+        {
+            recordings.receive(from.0, bytes);
+        }
+    }
 }

@@ -68,10 +68,12 @@ impl Parts {
                 "whether the last probe of the storage has failed",
                 u64::from(is_failing),
             ),
+            ("recording_spool_bytes", "audio that this node has yet to upload", status.spool_bytes),
+            ("recording_copy_bytes", "copies of other nodes' audio in this node's spool", status.copy_bytes),
             (
-                "recording_spool_bytes",
-                "audio on this node's disk that the storage does not have yet",
-                status.spool_bytes,
+                "recording_single_copies",
+                "recordings in a cluster whose spooled audio no second node has",
+                status.single_copies,
             ),
             (
                 "recording_spool_capacity_bytes",

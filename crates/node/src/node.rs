@@ -130,17 +130,29 @@ impl NodeHandle {
 
     /// The other nodes, as far as recordings depend on them.
     pub fn recording_membership(&self) -> attachments::Membership {
-        /// Older programs don't probe their storage.
-        const PROBES_SINCE: u32 = 16;
+        /// Older programs don't probe their storage, and close a link that carries a spool's frame.
+        const SPOOL_SINCE: u32 = 16;
         let own = self.config().id;
         self.cluster().read(|state| {
             let others = || state.nodes().filter(|(id, _)| *id != own);
-            let probing = others().filter(|(_, node)| node.alive && node.supports >= PROBES_SINCE);
+            let probing = others().filter(|(_, node)| node.alive && node.supports >= SPOOL_SINCE);
+            let replicating = if state.apply_version() >= SPOOL_SINCE {
+                others().map(|(id, _)| id.0).collect()
+            } else {
+                Vec::new()
+            };
             attachments::Membership {
                 is_shared: others().next().is_some(),
                 probing: probing.map(|(id, _)| id.0).collect(),
+                replicating,
             }
         })
+    }
+
+    /// The way to the spools of the other nodes.
+    pub fn spool_link(&self) -> attachments::SendFrame {
+        let node = self.clone();
+        Arc::new(move |to, frame| node.cluster().send(call::NodeId(to), env::Purpose::Spool, frame))
     }
 
     /// Publishes what is wrong with the storage or the spool of recordings.

@@ -8,7 +8,7 @@ mod storage;
 mod streams;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use attachments::{RecordingSettings, Recordings};
@@ -32,6 +32,8 @@ pub struct Services {
     prompts: Mutex<BTreeMap<String, Prompt>>,
     store: MemoryStore,
     are_spools_full: Arc<AtomicBool>,
+    /// The number of processes that have opened their recordings.
+    boots: AtomicU64,
     streams: Condition,
     connected: Mutex<VecDeque<StreamPeer>>,
     pages: Pages,
@@ -111,12 +113,14 @@ impl Services {
 
     /// The storage and a node's spool, as a new process opens them.
     pub(crate) fn open_recordings(&self, node: u64, spool: &MemorySpool) -> Arc<Recordings> {
-        let settings = RecordingSettings { node, spool_bytes_max: u64::MAX, scratch: None, keep_days: 0 };
+        let boot = self.boots.fetch_add(1, Ordering::Relaxed);
+        let settings =
+            RecordingSettings { node, boot, spool_bytes_max: u64::MAX, scratch: None, keep_days: 0 };
         Recordings::new(Arc::new(self.store.beside(spool.clone())), Box::new(spool.clone()), settings)
             .expect("a spool in memory can be listed")
     }
 
-    /// Starts the task that watches a node's recordings.
+    /// Starts the tasks of a node's recordings.
     pub(crate) fn start_tending(&self, spawn: &VirtualSpawn, node: &NodeHandle) {
         storage::start_tending(self.store.condition.clone(), spawn, node.clone());
     }
@@ -152,7 +156,7 @@ impl AttachmentServices for NodeServices {
     fn open(&self, attachment: &Attachment, feedback: Arc<dyn Feedback>) -> Option<Box<dyn Consumer>> {
         match attachment {
             Attachment::Stream(stream) => Some(streams::open(self, stream, feedback)),
-            Attachment::Recording(file) => storage::open(self, file, feedback),
+            Attachment::Recording(file) => Some(self.recordings.as_ref()?.open(file, feedback)),
             Attachment::Fork(_) => None,
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -33,10 +34,11 @@ impl Spool for MemorySpool {
         Ok(())
     }
 
-    fn read(&self, file: &str, length: u64) -> io::Result<Vec<u8>> {
-        let mut bytes = lock(&self.files).get(file).cloned().ok_or(io::ErrorKind::NotFound)?;
-        bytes.truncate(length as usize);
-        Ok(bytes)
+    fn read(&self, file: &str, range: Range<u64>) -> io::Result<Vec<u8>> {
+        let files = lock(&self.files);
+        let bytes = files.get(file).ok_or(io::ErrorKind::NotFound)?;
+        let position = |offset: u64| bytes.len().min(offset as usize);
+        Ok(bytes[position(range.start)..position(range.end)].to_vec())
     }
 
     fn remove(&self, file: &str) -> io::Result<()> {

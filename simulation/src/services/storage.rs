@@ -7,11 +7,9 @@ use std::sync::{Arc, Mutex};
 
 use attachments::{Lane, PROBES, Recordings, Store, recording_in, recording_of, unassembled_audio};
 use bytes::Bytes;
-use env::{AttachmentOutput, Clock as _, Consumer, Feedback, FileRecording, Spawn as _};
+use env::{Clock as _, Spawn as _};
 use node::NodeHandle;
-use tokio::sync::mpsc;
 
-use super::NodeServices;
 use super::health::{Condition, Health};
 use super::spool::MemorySpool;
 use crate::network::lock;
@@ -131,9 +129,8 @@ struct Driver {
 }
 
 impl Driver {
-    /// Spools the audio that is waiting, and starts the jobs that are due. A whole job takes the time of one request.
-    fn advance(&self) {
-        self.recordings.spool_audio();
+    /// Starts the jobs that are due. A whole job takes the time of one request.
+    fn start_jobs(&self) {
         for lane in Lane::ALL {
             while let Some(job) = self.recordings.poll_job(self.spawn.clock.now(), lane) {
                 let driver = self.clone();
@@ -141,7 +138,7 @@ impl Driver {
                     let response = driver.condition.respond(job.timeout()).await;
                     let result = response.and_then(|()| driver.recordings.execute(&job));
                     driver.recordings.complete(driver.spawn.clock.now(), job, result);
-                    driver.advance();
+                    driver.start_jobs();
                 };
                 self.spawn.spawn("recording", Box::pin(task));
             }
@@ -149,55 +146,27 @@ impl Driver {
     }
 }
 
-/// Opens a recording.
-pub(super) fn open(
-    node: &NodeServices,
-    file: &FileRecording,
-    feedback: Arc<dyn Feedback>,
-) -> Option<Box<dyn Consumer>> {
-    let recordings = node.recordings.clone()?;
-    let consumer = recordings.open(file, feedback);
-    let driver =
-        Driver { recordings, condition: node.services.store.condition.clone(), spawn: node.spawn.clone() };
-    let (wake, mut woken) = mpsc::channel(1);
-    let task = async move {
-        driver.advance();
-        while woken.recv().await.is_some() {
-            driver.advance();
-        }
-        driver.advance();
-    };
-    node.spawn.spawn("recording", Box::pin(task));
-    Some(Box::new(Waking { consumer, wake }))
-}
-
-/// Wakes the driver for each part, and at the end.
-struct Waking {
-    consumer: Box<dyn Consumer>,
-    wake: mpsc::Sender<()>,
-}
-
-impl Consumer for Waking {
-    fn take(&self, output: AttachmentOutput) {
-        self.consumer.take(output);
-        // If the channel is full, the driver is awake already.
-        let _ = self.wake.try_send(());
-    }
-}
-
-/// Starts the task that watches a node's recordings and its storage.
+/// Starts the tasks that write a node's spool, and that watch its recordings and its storage.
 pub(super) fn start_tending(condition: Condition, spawn: &VirtualSpawn, node: NodeHandle) {
     let Some(recordings) = node.config().recordings.clone() else { return };
-    let driver = Driver { recordings, condition, spawn: spawn.clone() };
-    let task = async move {
+    let driver = Driver { recordings: recordings.clone(), condition, spawn: spawn.clone() };
+    let link = node.spool_link();
+    let writer = async move {
         loop {
-            let now = driver.spawn.clock.now();
-            driver.recordings.tend(now, &node.recording_membership(), &|id| node.has_call_ended(id));
-            driver.advance();
+            driver.recordings.spool_work().await;
+            driver.recordings.write_spool(driver.spawn.clock.now(), &link);
+            driver.start_jobs();
+        }
+    };
+    let clock = spawn.clock.clone();
+    let watcher = async move {
+        loop {
+            recordings.tend(clock.now(), &node.recording_membership(), &|id| node.has_call_ended(id));
             tokio::time::sleep(Recordings::TEND_INTERVAL).await;
         }
     };
-    spawn.spawn("recordings", Box::pin(task));
+    spawn.spawn("recordings", Box::pin(watcher));
+    spawn.spawn("spool", Box::pin(writer));
 }
 
 const WAVE_HEADER_BYTES: usize = 44;

@@ -13,7 +13,6 @@ use crate::conversations::oracle::{ENDS, Expectation, SURVIVES};
 use crate::conversations::parties::{Device, Ending};
 use crate::conversations::script::Feature;
 use crate::invariants::Exception;
-use crate::services::Service;
 
 impl Context<'_> {
     /// Whether the operator or the spending cap may have forbidden a new leg since a time.
@@ -285,13 +284,13 @@ impl Conversation {
         let is_ordered = self.orders.has_ended_call
             || cx.operator.may_have_applied(&[Feature::SuspendHangUp], cx.now - RELEASED_WITHIN);
         let has_left = |leg: usize| !self.legs[leg].phone.is_live();
-        let had_outage = |service| cx.conditions.had_outage(service, self.began, cx.now);
+        let had_recorder_outage = cx.conditions.had_outage(None, self.began, cx.now);
         let lacks_recorder =
-            cx.hosts.has(Feature::Siprec) && (had_outage(None) || self.verdict.disturbed_at.is_some());
+            cx.hosts.has(Feature::Siprec) && (had_recorder_outage || self.verdict.disturbed_at.is_some());
         if is_ordered {
             return self.end(cx);
         }
-        if cx.hosts.has(Feature::Required) && (had_outage(Some(Service::Storage)) || lacks_recorder) {
+        if cx.hosts.has(Feature::Required) && lacks_recorder {
             self.verdict.exceptions.insert(Exception::ServiceOutage);
         } else if self
             .transfer

@@ -77,7 +77,9 @@ pub(in crate::conversations) fn judge_records(
     let is_disturbed = conversation.verdict.disturbed_at.is_some();
     let ended = conversation.ended(cx);
     let explain = |kind: CopyKind| {
-        let had_outage = cx.conditions.had_outage(kind.service(), conversation.began, ended);
+        // The spools outlast an outage of the storage, and the loss of a node during it.
+        let had_outage =
+            kind != CopyKind::File && cx.conditions.had_outage(kind.service(), conversation.began, ended);
         let is_reported = kind.failure_events().iter().any(has_event);
         let is_siprec = kind == CopyKind::Siprec;
         match (had_outage || is_siprec && is_disturbed, is_reported) {

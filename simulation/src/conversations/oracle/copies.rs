@@ -50,7 +50,7 @@ impl CopyKind {
     /// The events by which a record reports that it is incomplete.
     pub const fn failure_events(self) -> &'static [&'static str] {
         match self {
-            CopyKind::File => &["recording-failed", "recording-delayed", "recording-gap"],
+            CopyKind::File => &["recording-failed", "recording-gap"],
             CopyKind::Siprec => &["siprec-failed"],
             CopyKind::Listener => &["stream-failed"],
         }

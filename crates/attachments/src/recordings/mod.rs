@@ -2,6 +2,8 @@
 //!
 //! This file has no thread and no clock. `pool.rs` drives it in production, and tasks do in the simulation.
 
+mod writer;
+
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,20 +12,24 @@ use std::time::Duration;
 
 use env::{AttachmentEvent, AttachmentOutput, Consumer, Feedback, FileRecording};
 use machine::{Instant, WallTime};
+use tokio::sync::Notify;
 
 use crate::assembly::Assembly;
-use crate::audio::{FRAME_BYTES, FRAMES_PER_MS, Span};
+use crate::audio::{FRAMES_PER_MS, Span};
 use crate::backlog::Backlog;
-use crate::inputs::{Batch, FAILED, Inputs};
+use crate::inputs::{FAILED, Inputs};
 use crate::job::{Job, Lane, Outcome, Work};
 use crate::lock;
 use crate::names::{call_of, folder_of, part_name};
 use crate::playback::Playback;
 use crate::probe::{self, Prober};
+use crate::replication::Replication;
 use crate::retention::Deletion;
-use crate::spool::Spool;
+use crate::spool::{Owner, Segment, Spool};
 use crate::status::Status;
 use crate::store::Store;
+use writer::Inbox;
+pub use writer::SendFrame;
 
 /// The storage, the spool, and the recordings between them.
 pub struct Recordings {
@@ -32,10 +38,11 @@ pub struct Recordings {
     settings: RecordingSettings,
     playback: Playback,
     inputs: Mutex<Inputs>,
-    /// Notified when `inputs` has work.
-    audio_ready: Condvar,
-    /// Held while audio is written, so that each input's batches stay in order.
-    writer: Mutex<()>,
+    inbox: Mutex<Inbox>,
+    /// Notified when the spool's thread has work.
+    writer_ready: Notify,
+    /// Held by that thread for as long as it writes.
+    replication: Mutex<Replication>,
     queues: Mutex<Queues>,
     /// Notified when a lane may have a job, in the order of [`Lane::ALL`].
     job_ready: [Condvar; 3],
@@ -49,6 +56,12 @@ struct Queues {
     failed_uploads: u64,
     /// The recordings in which the last probe has found parts.
     unassembled: Vec<String>,
+    /// [`Membership::replicating`] at the last `tend`, until the spool's thread has taken it.
+    members: Option<Vec<u64>>,
+    /// [`Status::copy_bytes`], as that thread has last counted them.
+    copy_bytes: u64,
+    /// Likewise [`Status::single_copies`].
+    single_copies: u64,
 }
 
 /// What the node file says about recordings, besides the storage.
@@ -56,6 +69,8 @@ struct Queues {
 pub struct RecordingSettings {
     /// This node's id.
     pub node: u64,
+    /// A number that no earlier process of this node has had.
+    pub boot: u64,
     /// The most that the spool may hold.
     pub spool_bytes_max: u64,
     /// The directory for an Opus file that is being encoded. Without one, that happens in memory.
@@ -71,6 +86,8 @@ pub struct Membership {
     pub is_shared: bool,
     /// The ids of those that are alive and probe their storage.
     pub probing: Vec<u64>,
+    /// The ids of all, once none can run a release without copies of the spool. Until then, audio is stored in parts.
+    pub replicating: Vec<u64>,
 }
 
 impl Recordings {
@@ -86,18 +103,35 @@ impl Recordings {
         spool: Box<dyn Spool>,
         settings: RecordingSettings,
     ) -> io::Result<Arc<Recordings>> {
-        let mut backlog = Backlog::recover(spool.list()?);
+        let mut backlog = Backlog::default();
+        let mut replication = Replication::new(Owner { node: settings.node, boot: settings.boot });
+        let mut files = spool.list()?;
+        files.sort();
+        for file in files.into_iter().filter_map(|(file, length)| Segment::recover(file, length)) {
+            match file.owner {
+                Some(owner) => replication.recover(owner, file),
+                None => backlog.recover(file),
+            }
+        }
         backlog.set_capacity(settings.spool_bytes_max, spool.room());
-        let queues =
-            Queues { backlog, prober: Prober::new(&*store), failed_uploads: 0, unassembled: Vec::new() };
+        let queues = Queues {
+            backlog,
+            prober: Prober::new(&*store),
+            failed_uploads: 0,
+            unassembled: Vec::new(),
+            members: None,
+            copy_bytes: replication.copy_bytes(),
+            single_copies: 0,
+        };
         Ok(Arc::new(Recordings {
             playback: Playback::new(store.clone()),
             store,
             spool,
             settings,
             inputs: Mutex::default(),
-            audio_ready: Condvar::new(),
-            writer: Mutex::default(),
+            inbox: Mutex::default(),
+            writer_ready: Notify::new(),
+            replication: Mutex::new(replication),
             queues: Mutex::new(queues),
             job_ready: Default::default(),
             status: Mutex::default(),
@@ -119,99 +153,32 @@ impl Recordings {
     pub fn open(self: &Arc<Self>, file: &FileRecording, feedback: Arc<dyn Feedback>) -> Box<dyn Consumer> {
         // Threads of a low priority hold `queues`, so the threads of calls must not wait for it.
         let input = lock(&self.inputs).open(file.clone(), feedback);
-        self.audio_ready.notify_one();
+        self.writer_ready.notify_one();
         Box::new(OpenRecording { recordings: self.clone(), input })
-    }
-
-    /// Writes the audio that the relay has handed over to the spool.
-    pub fn spool_audio(&self) {
-        let _writer = lock(&self.writer);
-        let room = self.spool.room();
-        lock(&self.queues).backlog.set_capacity(self.settings.spool_bytes_max, room);
-        let mut inputs = lock(&self.inputs);
-        let opened = inputs.take_opened();
-        let ready = inputs.take_ready();
-        drop(inputs);
-        for (input, file) in opened {
-            lock(&self.queues).backlog.open(&file.name);
-            if !file.offset.is_zero() {
-                lock(&self.queues).backlog.find_earlier_end(&file.name, input);
-                self.wake(Lane::Parts, 1);
-            }
-        }
-        for (input, recording) in ready {
-            let spooled_end = lock(&self.queues).backlog.spooled_end(&recording);
-            let batch = lock(&self.inputs).take_batch(input, spooled_end);
-            if let Some(batch) = batch {
-                self.spool_batch(&batch);
-            }
-        }
-        self.report_events();
-    }
-
-    fn spool_batch(&self, batch: &Batch) {
-        for (offset, samples) in &batch.parts {
-            let frames = samples.len() as u64 / 2;
-            match self.append(&batch.recording, *offset, samples) {
-                Ok(()) => lock(&self.inputs).spooled(batch.input, *offset, frames),
-                Err(error) => {
-                    let is_new = lock(&self.inputs).lost(batch.input, frames);
-                    if is_new {
-                        tracing::error!(
-                            recording = batch.recording,
-                            %error,
-                            "audio can't be spooled and is lost; check the storage, recording.spool_mib and node.data_dir"
-                        );
-                    }
-                }
-            }
-        }
-        if batch.is_last {
-            lock(&self.inputs).remove(batch.input);
-            lock(&self.queues).backlog.close(&batch.recording);
-        }
-        let queued = lock(&self.queues).backlog.queued(Lane::Parts);
-        self.wake(Lane::Parts, queued.min(1));
-    }
-
-    fn append(&self, recording: &str, offset: u64, samples: &[i16]) -> io::Result<()> {
-        let mut bytes: Vec<u8> = samples.iter().flat_map(|sample| sample.to_le_bytes()).collect();
-        let frames = bytes.len() as u64 / FRAME_BYTES;
-        let length = frames * FRAME_BYTES;
-        bytes.truncate(length as usize);
-        let segment = lock(&self.queues).backlog.begin_append(recording, offset, length);
-        let mut segment = segment.ok_or_else(|| io::Error::other("the spool is full"))?;
-        let result = self.spool.append(&segment.file, &bytes);
-        if result.is_ok() {
-            segment.frames += frames;
-            lock(&self.queues).backlog.end_append(recording, segment, length);
-        } else if segment.frames > 0 {
-            segment.is_sealed = true;
-            lock(&self.queues).backlog.end_append(recording, segment, 0);
-        } else {
-            segment.remove(&*self.spool);
-        }
-        result
     }
 
     /// Checks the deadlines, queues the jobs that are due, and tells calls of delays. It waits for no disk and no storage.
     /// `has_ended` tells whether the call with an id is known to be over.
     pub fn tend(&self, now: Instant, membership: &Membership, has_ended: &dyn Fn(&str) -> bool) {
         let mut queues = lock(&self.queues);
-        let Queues { backlog, prober, failed_uploads, unassembled } = &mut *queues;
+        let Queues { backlog, prober, failed_uploads, unassembled, members, copy_bytes, single_copies } =
+            &mut *queues;
+        *members = Some(membership.replicating.clone());
         prober.check(now, &membership.probing);
         for recording in unassembled.drain(..) {
             if call_of(&recording).is_some_and(has_ended) {
                 backlog.adopt(recording);
             }
         }
-        backlog.schedule(now, membership.is_shared, prober.recovered_at(now), has_ended);
+        backlog.schedule(now, membership, prober.recovered_at(now), has_ended);
         let (waiting, backlog_age) = backlog.waiting(now);
         let mut status = Status {
             store_failure: prober.failure().map(io::Error::to_string),
             nodes_elsewhere: prober.nodes_elsewhere(),
             failed_uploads: *failed_uploads,
             spool_bytes: backlog.used(),
+            copy_bytes: *copy_bytes,
+            single_copies: if membership.is_shared { *single_copies } else { 0 },
             spool_capacity: backlog.capacity(),
             backlog: waiting,
             backlog_age,
@@ -224,7 +191,7 @@ impl Recordings {
         } else {
             AttachmentEvent::Delayed
         };
-        let queued = [Lane::Parts, Lane::Files].map(|lane| (lane, backlog.queued(lane)));
+        let parts = backlog.runnable(Lane::Parts);
         drop(queues);
 
         let mut inputs = lock(&self.inputs);
@@ -239,11 +206,9 @@ impl Recordings {
         for recording in reported {
             tracing::warn!(recording, "a recording can't be stored yet, and waits in the spool");
         }
-        self.audio_ready.notify_one();
+        self.writer_ready.notify_one();
         self.wake(Lane::Probe, 1);
-        for (lane, jobs) in queued {
-            self.wake(lane, jobs);
-        }
+        self.wake(Lane::Parts, parts);
     }
 
     /// The next job of a lane, unless all its threads are busy. [`Recordings::complete`] must follow.
@@ -286,13 +251,13 @@ impl Recordings {
 
     /// Takes the result of a job. A failed upload is repeated later, for as long as it takes.
     pub fn complete(&self, now: Instant, job: Job, result: io::Result<Outcome>) {
-        let (lane, recording, segments) = match job.0 {
-            Work::StorePart { recording, segment } => (Lane::Parts, recording, vec![segment]),
-            Work::Assemble { recording, segments, .. } => (Lane::Files, recording, segments),
+        let (lane, recording) = match job.0 {
+            Work::StorePart { recording, .. } => (Lane::Parts, recording),
+            Work::Assemble { recording, .. } => (Lane::Files, recording),
             Work::FindEnd { input, .. } => {
                 lock(&self.queues).backlog.found_end();
                 lock(&self.inputs).set_earlier_end(input, result.map_or(0, |outcome| outcome.end));
-                return self.audio_ready.notify_one();
+                return self.writer_ready.notify_one();
             }
             Work::Probe(steps) => {
                 let mut queues = lock(&self.queues);
@@ -309,14 +274,17 @@ impl Recordings {
             }
         };
         let mut queues = lock(&self.queues);
-        let Err(error) = result else { return queues.backlog.succeeded(lane, &recording, &segments) };
-        let failures = queues.backlog.failed(now, lane, &recording, segments);
+        let Err(error) = result else {
+            queues.backlog.succeeded(lane, &recording);
+            return self.writer_ready.notify_one();
+        };
+        let failures = queues.backlog.failed(now, lane, &recording);
         // Another node that has just written the file is deleting the parts.
         if lane == Lane::Files && error.kind() == io::ErrorKind::NotFound && failures == 1 {
             return;
         }
         queues.failed_uploads += 1;
-        queues.prober.job_failed();
+        queues.prober.request_probe();
         let is_known = queues.prober.failure().is_some();
         drop(queues);
         if !is_known && failures.is_power_of_two() {
@@ -324,11 +292,11 @@ impl Recordings {
         }
     }
 
-    /// Whether recordings that have ended are on their way to a working storage, so that a stop should wait.
+    /// Whether audio is on its way to the spool or to a working storage, so that a stop should wait.
     pub fn is_finishing(&self) -> bool {
         let has_work = lock(&self.inputs).has_work();
         let queues = lock(&self.queues);
-        queues.prober.failure().is_none() && (has_work || queues.backlog.is_finishing())
+        has_work || queues.prober.failure().is_none() && queues.backlog.is_finishing()
     }
 
     /// Makes the spooled audio survive a power failure.
@@ -349,14 +317,6 @@ impl Recordings {
         self.retention_failures.load(Ordering::Relaxed)
     }
 
-    /// Blocks until there is audio for the spool, or until the next [`Recordings::tend`].
-    pub(crate) fn wait_for_audio(&self) {
-        let inputs = lock(&self.inputs);
-        if !inputs.has_work() {
-            drop(self.audio_ready.wait(inputs));
-        }
-    }
-
     /// Blocks until a lane has a job.
     pub(crate) fn wait_for_job(&self, lane: Lane, now: impl Fn() -> Instant) -> Job {
         let mut queues = lock(&self.queues);
@@ -369,7 +329,7 @@ impl Recordings {
     }
 
     fn wake(&self, lane: Lane, jobs: usize) {
-        for _ in 0..jobs.min(lane.threads()) {
+        for _ in 0..jobs {
             self.job_ready[lane as usize].notify_one();
         }
     }
@@ -409,7 +369,7 @@ impl Consumer for OpenRecording {
     fn take(&self, output: AttachmentOutput) {
         if let AttachmentOutput::Part { offset, samples } = output {
             lock(&self.recordings.inputs).push(self.input, offset, samples);
-            self.recordings.audio_ready.notify_one();
+            self.recordings.writer_ready.notify_one();
         }
     }
 }
@@ -417,6 +377,6 @@ impl Consumer for OpenRecording {
 impl Drop for OpenRecording {
     fn drop(&mut self) {
         lock(&self.recordings.inputs).close(self.input);
-        self.recordings.audio_ready.notify_one();
+        self.recordings.writer_ready.notify_one();
     }
 }

@@ -1,13 +1,18 @@
 //! The recordings that have no file yet: what the spool holds of each, and which job is next. It does no I/O.
 
+mod shared;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use machine::Instant;
 
+use crate::frame_set::FrameSet;
 use crate::job::{Lane, Work};
 use crate::names::call_of;
-use crate::spool::Segment;
+use crate::probe::OUTAGE_GRACE;
+use crate::recordings::Membership;
+use crate::spool::{Recovered, Segment};
 
 /// The queue of uploads. After a restart it is rebuilt from the spool's files.
 #[derive(Default)]
@@ -16,7 +21,13 @@ pub(crate) struct Backlog {
     /// Continued recordings whose earlier parts are to be listed, each with its input.
     continued: VecDeque<(String, u64)>,
     parts_due: VecDeque<String>,
+    /// Files that are due, and that the other nodes have not been asked about yet.
+    unclaimed: Vec<String>,
     files_due: VecDeque<String>,
+    /// What the second nodes and the owners of copies have not been told yet.
+    uploads: Vec<Upload>,
+    /// Segments whose files are to be deleted.
+    obsolete: Vec<Segment>,
     /// The number of running jobs in [`Lane::Parts`].
     parts_running: usize,
     /// The same for [`Lane::Files`].
@@ -24,16 +35,37 @@ pub(crate) struct Backlog {
     last_segment: u64,
     /// Whether another node could take over the calls.
     is_shared: bool,
-    /// The bytes in the spool.
+    /// Whether the nodes keep copies of each other's spools, and agree on who writes a file.
+    is_replicated: bool,
+    /// Whether a node takes copies at present.
+    has_second: bool,
+    /// The bytes in the spool, without the copies of other nodes.
     used: u64,
     /// The most that the spool may hold at present.
     capacity: u64,
 }
 
+/// A recording all of whose audio this node has uploaded.
+pub(crate) struct Upload {
+    pub recording: String,
+    pub frames: FrameSet,
+    pub has_file: bool,
+}
+
 #[derive(Default)]
 struct Entry {
-    /// In order, except those that a job or the spool's writer has taken.
+    /// Without those that a job or the spool's writer has taken. The last one may grow.
     segments: VecDeque<Segment>,
+    /// Those of the running job.
+    uploading: Vec<Segment>,
+    /// The frames that the storage is known to have.
+    stored: FrameSet,
+    /// Whether another node has written its file.
+    has_file: bool,
+    /// Whether another node will write the file, and needs this node's audio in the storage.
+    requires_parts: bool,
+    /// Whether its second copy lacks more than the latest audio.
+    is_lagging: bool,
     /// The frame after the last one that this node has spooled.
     end: u64,
     open_inputs: u32,
@@ -52,26 +84,22 @@ struct Entry {
 enum Activity {
     #[default]
     Idle,
-    Queued,
+    /// Its file is due, once the other nodes have consented.
+    Claiming,
+    Queued(Lane),
     /// A job is running since this time.
-    Running(Instant),
+    Running(Lane, Instant),
 }
 
 impl Backlog {
-    /// The queue for the files that an earlier process has left in the spool. Other files are ignored.
-    pub fn recover(mut files: Vec<(String, u64)>) -> Backlog {
-        let mut backlog = Backlog::default();
-        files.sort();
-        for (file, length) in files {
-            let Some((recording, number, segment)) = Segment::recover(file, length) else { continue };
-            backlog.last_segment = backlog.last_segment.max(number);
-            backlog.used += segment.bytes();
-            let entry = backlog.entries.entry(recording).or_default();
-            entry.grace = LAST_PART_GRACE;
-            entry.end = entry.end.max(segment.end());
-            entry.segments.push_back(segment);
-        }
-        backlog
+    /// Adds a file that an earlier process has left in the spool.
+    pub fn recover(&mut self, file: Recovered) {
+        self.last_segment = self.last_segment.max(file.number);
+        self.used += file.segment.bytes();
+        let entry = self.entries.entry(file.recording).or_default();
+        entry.grace = LAST_PART_GRACE;
+        entry.end = entry.end.max(file.segment.end());
+        entry.segments.push_back(file.segment);
     }
 
     pub const fn used(&self) -> u64 {
@@ -87,13 +115,17 @@ impl Backlog {
         self.capacity = limit.min(self.used.saturating_add(room));
     }
 
-    pub const fn is_half_full(&self) -> bool {
-        self.used > self.capacity / 2
+    pub const fn set_has_second(&mut self, has_second: bool) {
+        self.has_second = has_second;
     }
 
-    /// Parts let another node continue after this one's death. They also free the spool during a long call.
-    const fn stores_parts(&self) -> bool {
-        self.is_shared || self.is_half_full()
+    fn parts_policy(&self) -> PartsPolicy {
+        PartsPolicy {
+            is_half_full: self.used > self.capacity / 2,
+            is_shared: self.is_shared,
+            is_replicated: self.is_replicated,
+            has_second: self.has_second,
+        }
     }
 
     pub fn open(&mut self, recording: &str) {
@@ -102,6 +134,7 @@ impl Backlog {
         entry.closed_at = None;
         entry.ended_at = None;
         entry.grace = Duration::ZERO;
+        entry.requires_parts = false;
     }
 
     pub fn find_earlier_end(&mut self, recording: &str, input: u64) {
@@ -130,24 +163,22 @@ impl Backlog {
             return None;
         }
         let entry = self.entries.get_mut(recording)?;
-        let continues =
-            |last: &mut Segment| !last.is_sealed && last.end() == offset && last.frames < Segment::FRAMES_MAX;
-        if let Some(last) = entry.segments.pop_back_if(continues) {
+        if let Some(last) = entry.segments.pop_back_if(|last| last.continues_at(offset)) {
             return Some(last);
         }
         self.last_segment += 1;
-        Some(Segment::new(recording, offset, self.last_segment))
+        Some(Segment::new(None, recording, offset, self.last_segment))
     }
 
     /// Takes the segment back, after it has grown by `bytes`.
     pub fn end_append(&mut self, recording: &str, segment: Segment, bytes: u64) {
-        let stores_parts = self.stores_parts();
+        let policy = self.parts_policy();
         let Some(entry) = self.entries.get_mut(recording) else { return };
         self.used += bytes;
         entry.end = entry.end.max(segment.end());
         entry.segments.push_back(segment);
-        if stores_parts && entry.activity == Activity::Idle && entry.failures == 0 {
-            entry.activity = Activity::Queued;
+        if policy.stores_parts(entry) && entry.activity == Activity::Idle && entry.failures == 0 {
+            entry.activity = Activity::Queued(Lane::Parts);
             self.parts_due.push_back(recording.to_owned());
         }
     }
@@ -156,24 +187,24 @@ impl Backlog {
     pub fn schedule(
         &mut self,
         now: Instant,
-        is_shared: bool,
+        membership: &Membership,
         recovered_at: Option<Instant>,
         has_ended: &dyn Fn(&str) -> bool,
     ) {
-        self.is_shared = is_shared;
-        let stores_parts = self.stores_parts();
+        self.is_shared = membership.is_shared;
+        self.is_replicated = !membership.replicating.is_empty();
+        let policy = self.parts_policy();
         for (recording, entry) in &mut self.entries {
             entry.watch_call(now, || call_of(recording).is_some_and(has_ended));
             if entry.activity != Activity::Idle || now < entry.retry_at {
                 continue;
             }
-            let is_due = entry.assembly_at(is_shared, recovered_at).is_some_and(|at| now >= at);
-            // In a cluster, another node may write the file too, and it must find all the audio.
-            if is_due && (!is_shared || entry.segments.is_empty()) {
-                entry.activity = Activity::Queued;
-                self.files_due.push_back(recording.clone());
-            } else if stores_parts && !entry.segments.is_empty() {
-                entry.activity = Activity::Queued;
+            let is_due = entry.assembly_at(self.is_shared, recovered_at).is_some_and(|at| now >= at);
+            if is_due && (entry.segments.is_empty() || !policy.is_assembled_from_parts(entry)) {
+                entry.activity = Activity::Claiming;
+                self.unclaimed.push(recording.clone());
+            } else if policy.stores_parts(entry) && !entry.segments.is_empty() {
+                entry.activity = Activity::Queued(Lane::Parts);
                 self.parts_due.push_back(recording.clone());
             }
         }
@@ -186,11 +217,13 @@ impl Backlog {
         }
     }
 
-    /// The number of queued jobs of a lane.
-    pub fn queued(&self, lane: Lane) -> usize {
+    /// The number of queued jobs for which a lane has idle threads.
+    pub fn runnable(&self, lane: Lane) -> usize {
         match lane {
-            Lane::Parts => self.continued.len() + self.parts_due.len(),
-            Lane::Files => self.files_due.len(),
+            Lane::Parts => {
+                (self.continued.len() + self.parts_due.len()).min(lane.threads() - self.parts_running)
+            }
+            Lane::Files => self.files_due.len().min(lane.threads() - self.files_running),
             Lane::Probe => 0,
         }
     }
@@ -207,7 +240,8 @@ impl Backlog {
         while let Some(recording) = self.parts_due.pop_front() {
             let Some(entry) = self.entries.get_mut(&recording) else { continue };
             if let Some(segment) = entry.segments.pop_front() {
-                entry.activity = Activity::Running(now);
+                entry.activity = Activity::Running(Lane::Parts, now);
+                entry.uploading = vec![segment.clone()];
                 self.parts_running += 1;
                 return Some(Work::StorePart { recording, segment });
             }
@@ -224,42 +258,57 @@ impl Backlog {
         }
         let recording = self.files_due.pop_front()?;
         let entry = self.entries.get_mut(&recording)?;
-        entry.activity = Activity::Running(now);
+        entry.activity = Activity::Running(Lane::Files, now);
+        entry.uploading = entry.segments.drain(..).collect();
         self.files_running += 1;
-        Some(Work::Assemble { recording, segments: entry.segments.drain(..).collect() })
+        Some(Work::Assemble { segments: entry.uploading.clone(), recording })
     }
 
     pub const fn found_end(&mut self) {
         self.parts_running -= 1;
     }
 
-    /// A job has moved these segments to the storage.
-    pub fn succeeded(&mut self, lane: Lane, recording: &str, segments: &[Segment]) {
+    /// A job has moved its segments to the storage.
+    pub fn succeeded(&mut self, lane: Lane, recording: &str) {
         self.release(lane);
-        self.used -= segments.iter().map(Segment::bytes).sum::<u64>();
-        let stores_parts = self.stores_parts();
         let Some(entry) = self.entries.get_mut(recording) else { return };
+        for segment in entry.uploading.drain(..) {
+            self.used -= segment.bytes();
+            entry.stored.insert(segment.range());
+        }
         entry.activity = Activity::Idle;
         entry.failures = 0;
-        if lane == Lane::Files && entry.open_inputs == 0 && entry.segments.is_empty() {
-            self.entries.remove(recording);
-        } else if stores_parts && !entry.segments.is_empty() {
-            entry.activity = Activity::Queued;
+        let policy = self.parts_policy();
+        let entry = self.entries.get_mut(recording).expect("it was found above");
+        if entry.segments.is_empty() {
+            let has_file = lane == Lane::Files;
+            self.uploads.push(Upload {
+                recording: recording.to_owned(),
+                frames: entry.stored.clone(),
+                has_file,
+            });
+            if has_file && entry.open_inputs == 0 {
+                self.entries.remove(recording);
+            }
+        } else if policy.stores_parts(entry) {
+            entry.activity = Activity::Queued(Lane::Parts);
             self.parts_due.push_back(recording.to_owned());
         }
     }
 
     /// A job has failed, and its segments stay in the spool. Returns the number of failures in a row.
-    pub fn failed(&mut self, now: Instant, lane: Lane, recording: &str, segments: Vec<Segment>) -> u32 {
+    pub fn failed(&mut self, now: Instant, lane: Lane, recording: &str) -> u32 {
         self.release(lane);
         let Some(entry) = self.entries.get_mut(recording) else { return 0 };
-        for segment in segments.into_iter().rev() {
+        for segment in entry.uploading.drain(..).rev() {
             entry.segments.push_front(segment);
         }
         entry.activity = Activity::Idle;
         entry.retry_at = now + RETRY_MIN.saturating_mul(1 << entry.failures.min(16)).min(RETRY_MAX);
         entry.failures = entry.failures.saturating_add(1);
-        entry.failures
+        let failures = entry.failures;
+        self.discard_stored(recording);
+        failures
     }
 
     const fn release(&mut self, lane: Lane) {
@@ -274,7 +323,7 @@ impl Backlog {
     pub fn delayed(&self, now: Instant) -> BTreeSet<String> {
         let is_delayed = |entry: &Entry| {
             let is_overdue =
-                matches!(entry.activity, Activity::Running(since) if now.since(since) >= OVERDUE);
+                matches!(entry.activity, Activity::Running(_, since) if now.since(since) >= OVERDUE);
             entry.open_inputs > 0 && (entry.failures > 0 || is_overdue)
         };
         self.entries.iter().filter(|(_, entry)| is_delayed(entry)).map(|(name, _)| name.clone()).collect()
@@ -296,6 +345,28 @@ impl Backlog {
     }
 }
 
+/// Decides which audio is stored in parts, before the end of its call.
+#[derive(Clone, Copy)]
+struct PartsPolicy {
+    is_half_full: bool,
+    is_shared: bool,
+    is_replicated: bool,
+    has_second: bool,
+}
+
+impl PartsPolicy {
+    /// Parts free the spool during a long call. They also stand in for a second copy.
+    const fn stores_parts(self, entry: &Entry) -> bool {
+        let lacks_copy = self.is_shared && entry.open_inputs > 0 && (!self.has_second || entry.is_lagging);
+        self.is_half_full || lacks_copy || self.is_assembled_from_parts(entry)
+    }
+
+    /// Whether another node may write the file, and must find all the audio in the storage.
+    const fn is_assembled_from_parts(self, entry: &Entry) -> bool {
+        self.is_shared && (!self.is_replicated || entry.requires_parts)
+    }
+}
+
 impl Entry {
     /// Notes when the recording was closed, and when its call has ended.
     fn watch_call(&mut self, now: Instant, has_ended: impl Fn() -> bool) {
@@ -308,6 +379,7 @@ impl Entry {
         } else if now.since(closed_at) >= LAST_PART_GRACE {
             // The call continues without this recording, probably at another node.
             self.grace = self.grace.max(LAST_PART_GRACE);
+            self.requires_parts = true;
         }
     }
 
@@ -330,4 +402,3 @@ const OVERDUE: Duration = Duration::from_secs(5);
 const LAST_PART_GRACE: Duration = Duration::from_secs(1);
 /// The time in which it writes the file, if it lives.
 const LEFTOVER_GRACE: Duration = Duration::from_secs(60);
-const OUTAGE_GRACE: Duration = Duration::from_secs(5);
