@@ -15,6 +15,7 @@ mod wire;
 use std::time::Duration;
 
 use machine::Instant;
+use machine::museum::planted;
 
 use crate::backlog::Backlog;
 use crate::frame_set::FrameSet;
@@ -190,6 +191,9 @@ impl Replication {
         recording: &str,
         claimant_has_audio: bool,
     ) -> Response {
+        if planted("file-written-without-consent") {
+            return Response::Grant;
+        }
         let has_audio = backlog.has_audio(recording);
         let is_writing = backlog.is_writing_file(recording);
         let is_lower = claimant.node < self.peers.own().node;
@@ -261,6 +265,9 @@ impl Replication {
 
     /// Sends the audio that has been read for a [`Transmit`], unless it is incomplete.
     pub fn transmit(&mut self, transmit: Transmit, bytes: Vec<u8>) {
+        if planted("spool-not-copied") {
+            return;
+        }
         if bytes.len() as u64 == transmit.bytes() {
             let chunk = Chunk { frames: transmit.frames, bytes };
             self.peers.send(transmit.to, &transmit.recording, Body::Audio(chunk));

@@ -295,6 +295,9 @@ pub static PLANTS: &[Plant] = &[
         .within(CONVERSATIONS),
     plant("other-law-dropped", "no audio passes between PCMA and PCMU", "I-66").within(CONVERSATIONS),
     plant("info-digit-twice", "a digit that came as INFO is sent twice", "I-67").within(CONVERSATIONS),
+    plant("spool-not-copied", "the second node gets no audio", "I-68").within(CONVERSATIONS),
+    plant("file-written-without-consent", "a node writes a file while another has audio of it", "I-68")
+        .by_test("the_file_of_a_call_that_ends_at_its_takeover_waits_for_the_copy"),
     plant("recording-not-continued", "a successor does not continue a file", "I-68").within(CONVERSATIONS),
     plant("pause-forgotten", "a successor records a paused call", "I-69").within(CONVERSATIONS),
     plant("queue-tries-once", "a queue does not call a busy target again", "I-70").within(CONVERSATIONS),
