@@ -34,14 +34,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
-        name: "listener-outage-not-reported",
-        plans: &["listener-outage-not-reported"],
-        invariant: "I-68",
-        texts: &["Listener is incomplete after an outage that no event reports"],
-        circumstances: &[],
-        faults: &[],
-    },
-    KnownFailure {
         name: "direct-call-misses-flow-audio",
         plans: &["direct-call-misses-flow-audio", "direct-call-misses-bot"],
         invariant: "I-66",

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
@@ -58,10 +59,11 @@ impl Streams {
             (mpsc::channel(QUEUED_MAX), self.tls.clone(), self.allowed.clone());
         let hosts = self.hosts.clone();
         self.runtime.spawn(async move {
+            let mut watch = StallWatch::new(Instant::now(), &stream, feedback.clone());
             let mut client = Client { stream, feedback, outputs, sequence: 0, chunks: [0; 2] };
             let connecting = connect(&client.stream, tls, &allowed, &*hosts);
-            let result = match timeout(client.stream.connect_timeout, connecting).await {
-                Ok(Ok(socket)) => client.run(socket).await,
+            let result = match watch.handshake(timeout(client.stream.connect_timeout, connecting)).await {
+                Ok(Ok(socket)) => client.run(socket, watch).await,
                 Ok(Err(why)) => Err(why),
                 Err(_) => Err("timeout"),
             };
@@ -139,7 +141,7 @@ struct Client {
 }
 
 impl Client {
-    async fn run(&mut self, mut socket: Socket) -> Result<(), &'static str> {
+    async fn run(&mut self, mut socket: Socket, mut watch: StallWatch) -> Result<(), &'static str> {
         send(
             &mut socket,
             Message::text(
@@ -151,6 +153,7 @@ impl Client {
         let (mut heard, mut received, mut pings) =
             (Instant::now(), 0, tokio::time::interval_at(Instant::now() + PING, PING));
         loop {
+            let deadline = watch.poll_timeout();
             tokio::select! {
                 output = self.outputs.recv() => match output {
                     Some(output) => if let Some(message) = self.encode(output) { send(&mut socket, message).await? },
@@ -164,6 +167,9 @@ impl Client {
                     }
                     Some(Ok(message)) => {
                         (heard, received) = (Instant::now(), received + message.len() + 256);
+                        if message.is_pong() {
+                            watch.confirmed(heard);
+                        }
                         if received > RECEIVED_MAX || !self.obey(&message) {
                             return Err("flood");
                         }
@@ -171,6 +177,11 @@ impl Client {
                     }
                     Some(Err(_)) | None => return Err("connection-lost"),
                 },
+                () = sleep_until(deadline.unwrap_or(heard)), if deadline.is_some() => {
+                    if watch.handle_timeout(Instant::now()) {
+                        send(&mut socket, Message::Ping(Vec::new().into())).await?;
+                    }
+                }
                 _ = pings.tick() => {
                     if heard.elapsed() > SILENCE_MAX {
                         return Err("timeout");
@@ -243,6 +254,76 @@ impl Client {
     }
 }
 
+/// Reports, once, that a listener does not take its audio.
+///
+/// A write succeeds for as long as TCP has buffers, and the call may end long before [`SILENCE_MAX`]. But a pong shows that the
+/// peer has read everything before its ping (RFC 6455 §5.5.2).
+pub struct StallWatch {
+    state: WatchState,
+    feedback: Arc<dyn Feedback>,
+}
+
+enum WatchState {
+    /// The handshake or a ping must be answered by then.
+    Waiting(Instant),
+    /// The next ping is due then.
+    Confirmed(Instant),
+    /// The stream is a bot's, or its stall has been reported.
+    Off,
+}
+
+impl StallWatch {
+    /// The watch of a stream that begins to connect.
+    pub fn new(now: Instant, stream: &MediaStream, feedback: Arc<dyn Feedback>) -> StallWatch {
+        let state = if stream.is_two_way { WatchState::Off } else { WatchState::Waiting(now + STALL) };
+        StallWatch { state, feedback }
+    }
+
+    /// Waits for the connection. Audio is queued meanwhile, so a slow handshake is a stall too.
+    pub async fn handshake<T>(&mut self, connecting: impl Future<Output = T>) -> T {
+        let mut connecting = pin!(connecting);
+        if let Some(deadline) = self.poll_timeout() {
+            if let Ok(result) = timeout_at(deadline, &mut connecting).await {
+                self.confirmed(Instant::now());
+                return result;
+            }
+            self.handle_timeout(deadline);
+        }
+        connecting.await
+    }
+
+    /// The peer has answered a ping.
+    pub fn confirmed(&mut self, now: Instant) {
+        if matches!(self.state, WatchState::Waiting(_)) {
+            self.state = WatchState::Confirmed(now + LISTENER_PING);
+        }
+    }
+
+    /// When [`StallWatch::handle_timeout`] is due.
+    pub const fn poll_timeout(&self) -> Option<Instant> {
+        match self.state {
+            WatchState::Waiting(at) | WatchState::Confirmed(at) => Some(at),
+            WatchState::Off => None,
+        }
+    }
+
+    /// Reports a stall if a response is overdue. Returns whether a ping must be sent.
+    pub fn handle_timeout(&mut self, now: Instant) -> bool {
+        match self.state {
+            WatchState::Confirmed(at) if at <= now => {
+                self.state = WatchState::Waiting(now + STALL);
+                true
+            }
+            WatchState::Waiting(at) if at <= now => {
+                self.state = WatchState::Off;
+                self.feedback.report(AttachmentEvent::Delayed);
+                false
+            }
+            WatchState::Confirmed(_) | WatchState::Waiting(_) | WatchState::Off => false,
+        }
+    }
+}
+
 /// Tells the call that the peer has closed a stream. A bot's queued audio is played before its call goes on.
 pub fn report_close(stream: &MediaStream, feedback: &dyn Feedback) {
     if stream.is_two_way {
@@ -259,6 +340,10 @@ async fn send(socket: &mut Socket, message: Message) -> Result<(), &'static str>
 const TRACKS: [&str; 2] = ["inbound", "outbound"];
 /// The interval between pings, and the longest time that a write may take.
 pub const PING: Duration = Duration::from_secs(5);
+/// The time from a listener's pong to its next ping.
+const LISTENER_PING: Duration = Duration::from_millis(200);
+/// A listener that takes longer to answer has stalled.
+const STALL: Duration = Duration::from_secs(1);
 /// A stream fails at the first ping after its peer has sent nothing for this long.
 pub const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// The outputs that may wait to be sent: two tracks for longer than a write may take.

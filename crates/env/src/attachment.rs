@@ -120,7 +120,7 @@ pub enum AttachmentEvent {
     Closed,
     /// The stream has ended by a fault, or the storage takes no audio. The text is a word for the call's record.
     Failed(&'static str),
-    /// The storage has refused a part, which is tried again.
+    /// The storage has refused a part, which is tried again, or a listener has stalled. Both go on.
     Delayed,
     /// The recording lacks the audio between these milliseconds.
     Gap(u32, u32),

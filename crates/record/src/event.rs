@@ -68,6 +68,7 @@ events! {
     RecordingFailed "recording-failed:WHY" "`storage`: audio could not be spooled, or the directory was not mounted. `codec`: the audio [could not be decoded](../calls/recording.md#codecs)."
     SiprecFailed "siprec-failed:WHY" "A recorder failed, with the same `codec`."
     StreamFailed "stream-failed:WHY" "A bot or a listen-only stream failed, with the same `codec`."
+    StreamStalled "stream-stalled" "A listen-only stream did not [confirm its audio](../calls/call-control.md#listen-only-streams) within 1 s. It got that audio late, or not at all."
     BalanceUsedUp "balance-used-up" "The price was lowered to the money that the tenant had left."
     CapReached "cap-reached" "The price was lowered to what a spending cap left."
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use attachments::stream::{PING, QUEUED_MAX, SILENCE_MAX, report_close};
+use attachments::stream::{PING, QUEUED_MAX, SILENCE_MAX, StallWatch, report_close};
 use env::{AttachmentEvent, AttachmentOutput, BotCommand, Consumer, Feedback, MediaStream, Spawn as _};
 use tokio::time::Instant;
 use trunk::ServiceUrl;
@@ -138,10 +138,12 @@ impl Client {
     }
 
     async fn run(&self) -> Result<(), &'static str> {
-        self.connect().await?;
+        let mut watch = StallWatch::new(Instant::now(), &self.peer.stream, self.feedback.clone());
+        watch.handshake(self.connect()).await?;
         lock(&self.node.services.connected).push_back(self.peer.clone());
         let mut responded_at = Instant::now();
         let mut ping_at = responded_at + PING;
+        let mut watch_pinged_at = responded_at;
         loop {
             tokio::time::sleep(TICK).await;
             let now = Instant::now();
@@ -157,6 +159,14 @@ impl Client {
             }
             if health != Health::Hanging {
                 responded_at = now;
+            }
+            match health {
+                Health::Good => watch.confirmed(now),
+                Health::Slow(delay) if now >= watch_pinged_at + 2 * delay => watch.confirmed(now),
+                Health::Slow(_) | Health::Failing | Health::Hanging => {}
+            }
+            if watch.handle_timeout(now) {
+                watch_pinged_at = now;
             }
             if now >= ping_at {
                 if now - responded_at > SILENCE_MAX {

@@ -383,6 +383,7 @@ impl Serving<'_> {
                     self.state.lost = Some("recording.required: the file can't be stored");
                 }
             }
+            (None, AttachmentEvent::Delayed) => self.cx.note(CdrEvent::StreamStalled),
             (_, event) => {
                 let Some(at) = self.state.record.listeners.iter().position(|it| it.number == number) else {
                     return;

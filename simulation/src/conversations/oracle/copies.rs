@@ -52,7 +52,7 @@ impl CopyKind {
         match self {
             CopyKind::File => &["recording-failed", "recording-gap"],
             CopyKind::Siprec => &["siprec-failed"],
-            CopyKind::Listener => &["stream-failed"],
+            CopyKind::Listener => &["stream-failed", "stream-stalled"],
         }
     }
 }

@@ -80,3 +80,40 @@ fn a_listener_that_fails_does_not_disturb_the_call() {
     caller.hangs_up_on(agent);
     assert_eq!(events(&ladder, "stream-failed:"), ["connection-lost"]);
 }
+
+#[test]
+fn a_listener_that_hangs_shortly_before_the_end_of_its_call_is_in_the_record() {
+    let slow = Health::Slow(Duration::from_millis(300));
+    for (at_first, later, is_reported) in [
+        (Health::Good, Health::Good, false),
+        (slow, slow, false),
+        (Health::Good, Health::Hanging, true),
+        (Health::Hanging, Health::Hanging, true),
+    ] {
+        let ladder = cluster("");
+        let [caller, agent] = connect(&ladder);
+        ladder.services().set_health(Service::Streams, at_first);
+        let api = ladder.api();
+        api.order(&api.only_call(), "stream", &json!({ "action": "start", "url": "ws://listener.example/" }));
+        caller.sends_tone(CALLER_HERTZ, 400);
+        ladder.services().set_health(Service::Streams, later);
+        caller.sends_tone(CALLER_HERTZ, 1_500).hangs_up_on(agent);
+        let expected: &[&str] = if is_reported { &["stalled"] } else { &[] };
+        assert_eq!(events(&ladder, "stream-"), expected, "{at_first:?}, then {later:?}");
+    }
+}
+
+#[test]
+fn a_listener_that_recovers_from_a_stall_gets_all_audio() {
+    let ladder = cluster("");
+    let [caller, agent] = connect(&ladder);
+    let api = ladder.api();
+    api.order(&api.only_call(), "stream", &json!({ "action": "start", "url": "ws://listener.example/" }));
+    let listener = ladder.accept_stream();
+    ladder.services().set_health(Service::Streams, Health::Hanging);
+    caller.sends_tone(CALLER_HERTZ, 3_000);
+    ladder.services().set_health(Service::Streams, Health::Good);
+    caller.sends_tone(FIRST_HERTZ, 1_000).hangs_up_on(agent);
+    Track::of_stream(&listener.receive(), RelaySide::Ingress).has(CALLER_HERTZ, 2_900).has(FIRST_HERTZ, 900);
+    assert_eq!(events(&ladder, "stream-"), ["stalled"]);
+}
