@@ -153,14 +153,6 @@ pub const ALL: &[KnownFailure] = &[
         circumstances: &["wrong-clock", "cluster-changed"],
         faults: &[Kind::ClockJump],
     },
-    KnownFailure {
-        name: "listener-lost-in-delayed-recode",
-        plans: &["listener-ended-by-codec-change"],
-        invariant: "I-68",
-        texts: &["Listener is incomplete", "stream-failed:codec", "44 of 98 frames|0 of 98 frames"],
-        circumstances: &["recoded", "cluster-changed"],
-        faults: &[],
-    },
 ];
 
 /// The entry whose invariant and text a violation has, whatever the faults were.

@@ -23,7 +23,8 @@ use std::time::Duration;
 
 use codec::{Rate, decode};
 use env::{
-    Attachment, AttachmentOutput, Audio, AudioFormat, BotCommand, DigitMethod, EventFormat, Law, RelaySide,
+    Attachment, AttachmentOutput, Audio, AudioCodec, AudioFormat, BotCommand, DigitMethod, EventFormat, Law,
+    RelaySide,
 };
 use machine::Instant;
 
@@ -239,7 +240,7 @@ impl Processor {
         let (peer, far) = if side == RelaySide::Ingress { (ingress, egress) } else { (egress, ingress) };
         let Some(format) = audio.of(side) else {
             // After a late offer, G.711 or G.722 may arrive before the answer that gives the format.
-            if !matches!(header.payload, 0 | 8 | 9) {
+            if static_codec(header.payload).is_none() {
                 attachments.pass(now, side, header, payload, packets);
             }
             return;
@@ -249,8 +250,9 @@ impl Processor {
         let converts_tones =
             format.digits == DigitMethod::Tones && far.as_ref().is_some_and(|it| !it.takes_tones());
         let event = events_of(format, header);
-        let codec =
-            format.received.iter().find(|(payload, _)| *payload == header.payload).map(|(_, codec)| *codec);
+        let negotiated = format.received.iter().find(|(payload, _)| *payload == header.payload);
+        // A peer sends its old codec until its offer is answered (RFC 3264 §8.3.2), which a takeover can delay by seconds.
+        let codec = negotiated.map(|(_, codec)| *codec).or_else(|| static_codec(header.payload));
         let mut key = event.and_then(|it| peer.keypad.event(now, header, payload, it.clock_rate));
         let mut is_converted = key.is_some();
         if let Some(decoded) = peer.inbound.decode(header, payload, codec.filter(|_| event.is_none())) {
@@ -376,6 +378,16 @@ const fn of<T>([ingress, egress]: &mut [T; 2], side: RelaySide) -> &mut T {
     match side {
         RelaySide::Ingress => ingress,
         RelaySide::Egress => egress,
+    }
+}
+
+/// The codec of a static payload type (RFC 3551 §6), if it can be decoded.
+const fn static_codec(payload: u8) -> Option<AudioCodec> {
+    match payload {
+        0 => Some(AudioCodec::Pcmu),
+        8 => Some(AudioCodec::Pcma),
+        9 => Some(AudioCodec::G722),
+        _ => None,
     }
 }
 

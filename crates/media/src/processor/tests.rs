@@ -217,6 +217,30 @@ fn audio_that_cannot_be_decoded_fails_a_recording_but_noise_and_digits_do_not() 
     }
 }
 
+/// The caller's format is PCMA.
+#[test]
+fn a_codec_that_a_peer_has_used_before_its_last_offer_is_still_recorded() {
+    for (payload, codec) in [(0, AudioCodec::Pcmu), (9, AudioCodec::G722)] {
+        let mut processor = processor(format(AudioCodec::Pcmu, 0, 20));
+        let file = FileRecording { name: "call.wav".to_owned(), offset: Duration::ZERO };
+        processor.attach(Instant::ZERO, 7, Some(&Attachment::Recording(file)));
+        let rate = Rate::of(codec, None);
+        let mut encoder = Encoder::new(codec, rate);
+        let square: Vec<i16> =
+            (0..20 * rate.per_ms()).map(|sample| if sample % 16 < 8 { 8_000 } else { -8_000 }).collect();
+        for number in 0..150 {
+            let mut audio = Vec::new();
+            encoder.encode(&square, &mut audio);
+            step(&mut processor, CALLER, (number, u32::from(number) * 160), payload, &audio);
+        }
+        assert!(processor.poll_event().is_none(), "{codec:?}");
+        let Some((_, AttachmentOutput::Part { samples, .. })) = processor.poll_output() else {
+            panic!("{codec:?} gives no part");
+        };
+        assert!(samples.into_iter().max() > Some(7_000), "{codec:?}");
+    }
+}
+
 /// The packets that are sent on at each step, when those of the caller arrive in this order.
 fn sent_at_each_step(order: &[u16]) -> Vec<usize> {
     let mut processor = processor(format(AudioCodec::G722, 9, 20));
