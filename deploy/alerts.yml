@@ -119,6 +119,33 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: old recordings can't be deleted; the log names the first"
+      - alert: BanyanSiprecRecordersFail
+        # Also where a fallback has taken the call.
+        expr: sum by (reason) (increase(banyan_siprec_failures_total[10m])) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "SIPREC recorders fail ({{ $labels.reason }}): the CDRs have the event siprec-failed"
+      - alert: BanyanBotsFail
+        expr: sum(increase(banyan_bot_failures_total[10m])) > 3
+        labels: { severity: ticket }
+        annotations:
+          summary: "voice bots fail: banyan_bot_failures_total has the reasons, and the log has the calls"
+      - alert: BanyanListenersLoseAudio
+        expr: sum(increase(banyan_listener_failures_total[10m])) > 3 or sum(increase(banyan_listener_stalls_total[10m])) > 3
+        labels: { severity: ticket }
+        annotations:
+          summary: "listen-only streams fail or stall: the CDRs have the event stream-failed or stream-stalled"
+      - alert: BanyanTranscodingLimitIsNear
+        expr: banyan_transcoded_calls / banyan_transcoded_calls_limit >= 0.9
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: nine tenths of media.transcoded_calls are in use"
+      - alert: BanyanTranscodingRefusesCalls
+        expr: increase(banyan_refused_calls_total{reason="media.transcoded_calls"}[10m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} refuses calls that need G.722 or Opus: raise media.transcoded_calls, or add a node"
       - alert: BanyanIsSilent
         expr: banyan_lease == 0
         for: 30s

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use env::{
     Attachment, Clock as _, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId, RelaySide,
-    Spawn as _, Speech, SrtpMark,
+    RelayUsage, Spawn as _, Speech, SrtpMark,
 };
 use machine::Instant;
 use media::{Component, Prompt, RelaySession};
@@ -187,7 +187,12 @@ impl Relay for MemoryRelay {
     }
 
     fn has_codec_capacity(&self) -> bool {
-        lock(&self.worker.streams).values().filter(|stream| stream.is_costly).count() < COSTLY_PER_THREAD
+        self.usage().costly < COSTLY_PER_THREAD
+    }
+
+    fn usage(&self) -> RelayUsage {
+        let costly = lock(&self.worker.streams).values().filter(|stream| stream.is_costly).count();
+        self.worker.shared.usage(costly, COSTLY_PER_THREAD)
     }
 
     fn poll_events(&self, events: &mut Vec<RelayEvent>) {

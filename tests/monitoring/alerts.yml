@@ -312,3 +312,93 @@ tests:
           - exp_labels: { severity: page, instance: a, reason: late }
             exp_annotations:
               summary: "a rejects new calls (late): add a node, or see [overload] in its node file"
+
+  # The storage of `one` fails from the third minute on, and its spool is full in the fifth. That of `two` fails for a minute.
+  - interval: 1m
+    input_series:
+      - { series: 'banyan_health{instance="one",of="recording"}', values: '0 0 1x90' }
+      - { series: 'banyan_health{instance="two",of="recording"}', values: '0 0 1 0x89' }
+      - { series: 'banyan_recording_lost_milliseconds_total{instance="one"}', values: '0x4 400x87' }
+      - { series: 'banyan_recording_lost_milliseconds_total{instance="two"}', values: '0x92' }
+      - { series: 'banyan_recording_retention_failures{instance="one"}', values: '0 0 2x90' }
+      - { series: 'banyan_recording_retention_failures{instance="two"}', values: '0 0 2x30 0x59' }
+    alert_rule_test:
+      - { eval_time: 3m, alertname: BanyanRecordingNeedsAttention, exp_alerts: [] }
+      - eval_time: 4m
+        alertname: BanyanRecordingNeedsAttention
+        exp_alerts:
+          - exp_labels: { severity: page, instance: one, of: recording }
+            exp_annotations:
+              summary: "one: recordings don't reach their storage, or the spool is filling; see banyan node status"
+      - eval_time: 5m
+        alertname: BanyanRecordingLosesAudio
+        exp_alerts:
+          - exp_labels: { severity: page, instance: one }
+            exp_annotations:
+              summary: "one: recorded audio could not be spooled, and is lost; see banyan node status"
+      - { eval_time: 20m, alertname: BanyanRecordingLosesAudio, exp_alerts: [] }
+      - { eval_time: 30m, alertname: BanyanRetentionFails, exp_alerts: [] }
+      - eval_time: 65m
+        alertname: BanyanRetentionFails
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: one }
+            exp_annotations: { summary: "one: old recordings can't be deleted; the log names the first" }
+
+  # One recorder fails in the 15th minute. So do one bot and one listener. From the 30th on, a bot fails every minute; from the
+  # 45th a listener stalls as often for ten minutes, and from the 75th one fails.
+  - interval: 1m
+    input_series:
+      - { series: 'banyan_siprec_failures_total{instance="one",reason="no-answer"}', values: '0x14 1x80' }
+      - { series: 'banyan_siprec_failures_total{instance="one",reason="refused"}', values: '0x95' }
+      - { series: 'banyan_bot_failures_total{instance="one",reason="timeout"}', values: '0x14 1x80' }
+      - { series: 'banyan_bot_failures_total{instance="two",reason="refused"}', values: '0x29 1+1x65' }
+      - { series: 'banyan_listener_stalls_total{instance="one"}', values: '0x44 1+1x9 10x40' }
+      - { series: 'banyan_listener_failures_total{instance="one",reason="tls"}', values: '0x14 1x59 2+1x20' }
+    alert_rule_test:
+      - { eval_time: 14m, alertname: BanyanSiprecRecordersFail, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: BanyanSiprecRecordersFail
+        exp_alerts:
+          - exp_labels: { severity: ticket, reason: no-answer }
+            exp_annotations: { summary: "SIPREC recorders fail (no-answer): the CDRs have the event siprec-failed" }
+      - { eval_time: 30m, alertname: BanyanSiprecRecordersFail, exp_alerts: [] }
+      - { eval_time: 16m, alertname: BanyanBotsFail, exp_alerts: [] }
+      - eval_time: 35m
+        alertname: BanyanBotsFail
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: "voice bots fail: banyan_bot_failures_total has the reasons, and the log has the calls"
+      - { eval_time: 16m, alertname: BanyanListenersLoseAudio, exp_alerts: [] }
+      - eval_time: 50m
+        alertname: BanyanListenersLoseAudio
+        exp_alerts: &listeners
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: "listen-only streams fail or stall: the CDRs have the event stream-failed or stream-stalled"
+      - { eval_time: 70m, alertname: BanyanListenersLoseAudio, exp_alerts: [] }
+      - { eval_time: 80m, alertname: BanyanListenersLoseAudio, exp_alerts: *listeners }
+
+  # `one` transcodes 45 of 50 calls, and refuses one in the tenth minute. `two` has 44, and refuses for another rule.
+  - interval: 1m
+    input_series:
+      - { series: 'banyan_transcoded_calls{instance="one"}', values: '45x30' }
+      - { series: 'banyan_transcoded_calls{instance="two"}', values: '44x30' }
+      - { series: 'banyan_transcoded_calls_limit{instance="one"}', values: '50x30' }
+      - { series: 'banyan_transcoded_calls_limit{instance="two"}', values: '50x30' }
+      - { series: 'banyan_refused_calls_total{instance="one",reason="media.transcoded_calls"}', values: '0x9 1x20' }
+      - { series: 'banyan_refused_calls_total{instance="two",reason="limits.concurrent"}', values: '0+1x30' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: BanyanTranscodingLimitIsNear, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: BanyanTranscodingLimitIsNear
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: one }
+            exp_annotations: { summary: "one: nine tenths of media.transcoded_calls are in use" }
+      - { eval_time: 9m, alertname: BanyanTranscodingRefusesCalls, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: BanyanTranscodingRefusesCalls
+        exp_alerts:
+          - exp_labels: { severity: page, instance: one, reason: media.transcoded_calls }
+            exp_annotations:
+              summary: "one refuses calls that need G.722 or Opus: raise media.transcoded_calls, or add a node"

@@ -270,6 +270,21 @@ pub struct RelayFigures {
     pub egress: SideFigures,
 }
 
+/// What a relay serves at present, beside plain streams.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RelayUsage {
+    /// The streams that [`Audio::is_costly`].
+    pub costly: usize,
+    /// Their budget.
+    pub costly_max: usize,
+    /// The SIPREC recorders that have accepted a call.
+    pub recorders: usize,
+    /// The streams to voice bots.
+    pub bots: usize,
+    /// The listen-only streams.
+    pub listeners: usize,
+}
+
 /// A node's media relay. No method waits for media.
 pub trait Relay: Send + Sync + 'static {
     /// Binds the entry's four ports and relays from now on. An entry with this id is replaced.
@@ -314,6 +329,9 @@ pub trait Relay: Send + Sync + 'static {
     fn has_codec_capacity(&self) -> bool {
         true
     }
+
+    /// The figures for the node's metrics.
+    fn usage(&self) -> RelayUsage;
 
     /// Moves the events since the last call into `events`, in order.
     fn poll_events(&self, events: &mut Vec<RelayEvent>);

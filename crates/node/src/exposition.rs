@@ -27,6 +27,8 @@ impl Parts {
         gauge(&mut out, "media_port_pairs", "port pairs in all", size as u64);
         let rules = self.site.world.relay.kernel_rules().unwrap_or(0);
         gauge(&mut out, "media_kernel_rules", "directions of streams that the kernel forwards", rules as u64);
+        let usage = self.site.world.relay.usage();
+        lock(&self.site.metrics.services).write(&mut out, usage);
         let registered = self.site.metrics.carrier_registrations.load(Ordering::Relaxed);
         gauge(&mut out, "carrier_registrations", "accounts that this node has registered", registered);
         self.site.ended_calls.write(&mut out);

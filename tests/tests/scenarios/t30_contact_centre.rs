@@ -213,10 +213,16 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
         );
         from.send_to(invite.as_bytes(), node.sip()).expect("it is sent");
     };
+    let figures = || {
+        let refusals = "banyan_refused_calls_total{reason=\"media.transcoded_calls\"}";
+        ["banyan_transcoded_calls", "banyan_transcoded_calls_limit", refusals].map(|name| node.metric(name))
+    };
+    assert_eq!(figures(), [0.0, 1.0, 0.0].map(Some));
     call("first", "+12025550111");
     assert!(receive(&to, "INVITE", || {}).0.contains("RTP/AVP 8"));
     call("second", "+12025550111");
     assert!(receive(&from, "SIP/2.0 503", || {}).0.contains("Call-ID: second"));
+    wait::until("the call and the refusal are counted", || figures() == [Some(1.0); 3]);
     call("emergency", "911");
     assert!(receive(&to, "INVITE sip:911@", || {}).0.contains("RTP/AVP 8"));
 

@@ -112,6 +112,10 @@ fn t30_a_bot_gets_its_marks_after_its_audio_or_a_clear_and_the_callers_digits() 
     let start = bot.receive();
     assert_eq!((&start["sequenceNumber"], &start["start"]["tracks"]), (&json!("1"), &json!(["inbound"])));
     assert_eq!(start["start"]["customParameters"]["tier"], "2");
+    assert_eq!(
+        ["banyan_bots", "banyan_listeners"].map(|name| desk.node.metric(name)),
+        [Some(1.0), Some(0.0)]
+    );
     desk.caller.record();
 
     for nonsense in ["", "[", "{\"event\":7}", "{\"event\":\"media\",\"media\":{\"payload\":\"?\"}}"] {
@@ -145,6 +149,9 @@ fn t30_bots_that_are_absent_silent_foreign_flooding_or_gone_leave_the_call_to_th
     let targets = [(5, "absent"), (4, "silent"), (4, "foreign"), (4, "flood"), (4, "gone")]
         .map(|(last, path)| format!("stream:ws://{}/{path}", at(&node, last)));
     let mut desk = Desk::new(node, "", &targets);
+    let failures =
+        |node: &Node, why: &str| node.metric(&format!("banyan_bot_failures_total{{reason=\"{why}\"}}"));
+    assert_eq!(failures(&desk.node, "flood"), Some(0.0));
     desk.call();
     let _silent = server.connection();
     server.connection().write_all(b"HTTP/1.1 404 Not Found\r\n\r\n").expect("it is sent");
@@ -152,8 +159,11 @@ fn t30_bots_that_are_absent_silent_foreign_flooding_or_gone_leave_the_call_to_th
     assert!((0..1_000).any(|_| !flooding.send(&minute)), "the node has queued 1,000 minutes");
     drop(server.accept());
     desk.assert_connected();
+    assert_eq!(desk.node.metric("banyan_bots"), Some(0.0));
+    assert_eq!(desk.node.metric("banyan_bot_failures_total"), Some(5.0));
     let record = desk.hang_up();
     for why in ["unreachable", "timeout", "refused", "flood", "connection-lost"] {
+        assert_eq!(failures(&desk.node, why), Some(1.0), "{why}");
         assert!(record.events().contains(&format!("stream-failed:{why}").as_str()), "{why}: {}", record.0);
     }
 }
@@ -182,6 +192,36 @@ fn t30_a_listener_gets_both_tracks_and_a_telephone_decodes_ordered_digits() {
     desk.order("stream", &json!({ "action": "stop" }));
     listener.receive_event("stop");
     assert_two_way_audio(&mut desk.caller, &mut desk.agent);
+}
+
+#[test]
+fn t30_listeners_that_stop_reading_or_are_gone_are_in_the_metrics_and_the_record() {
+    let node = started();
+    let (server, url) = (StreamServer::bind(at(&node, 4)), format!("ws://{}/", at(&node, 4)));
+    let mut desk = Desk::new(node, "", &[]);
+    desk.call();
+    desk.assert_connected();
+    desk.order("stream", &json!({ "action": "start", "url": url }));
+    let mut listener = server.accept();
+    tracks(&mut listener, 50);
+    assert_eq!(
+        ["banyan_bots", "banyan_listeners"].map(|name| desk.node.metric(name)),
+        [Some(0.0), Some(1.0)]
+    );
+    wait::until("the stall is counted", || desk.node.metric("banyan_listener_stalls_total") == Some(1.0));
+    // That is more than has waited, so the stream has gone on.
+    tracks(&mut listener, 400);
+
+    drop(listener);
+    wait::until("the failure is counted", || {
+        desk.node.metric("banyan_listener_failures_total{reason=\"connection-lost\"}") == Some(1.0)
+    });
+    wait::until("the stream is gone", || desk.node.metric("banyan_listeners") == Some(0.0));
+    assert_eq!(desk.node.metric("banyan_bot_failures_total"), Some(0.0));
+    let record = desk.hang_up();
+    for event in ["stream-stalled", "stream-failed:connection-lost"] {
+        assert!(record.events().contains(&event), "{event}: {}", record.0);
+    }
 }
 
 /// Reads a POST, and gives its signature and its body.
@@ -286,4 +326,22 @@ fn t30_a_call_continues_when_the_s3_server_of_its_recording_is_silent() {
     node.write_node_file(&(node.default_node_file() + &section));
     node.start();
     assert_survives_its_storage(node);
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    fn t30_a_listener_that_reads_its_audio_does_not_count_as_stalled() {
+        let node = started();
+        let (server, url) = (StreamServer::bind(at(&node, 4)), format!("ws://{}/", at(&node, 4)));
+        let mut desk = Desk::new(node, "", &[]);
+        desk.call();
+        desk.agent.console.expect_output("confirmed");
+        wait::until("the call is answered", || desk.node.metric("banyan_calls_answered_total") == Some(1.0));
+        desk.order("stream", &json!({ "action": "start", "url": url }));
+        let mut listener = server.accept();
+        tracks(&mut listener, 300);
+        assert_eq!(desk.node.metric("banyan_listener_stalls_total"), Some(0.0));
+    }
 }

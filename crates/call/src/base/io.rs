@@ -277,6 +277,14 @@ pub enum Event {
     Rehomed,
     /// A peer could not or may not be sent the address of the new home.
     NotRehomed(Side),
+    /// A SIPREC recorder has failed, for the reason that the CDR has.
+    RecorderFailed(&'static str),
+    /// The same for a voice bot.
+    BotFailed(&'static str),
+    /// The same for a listen-only stream.
+    ListenerFailed(&'static str),
+    /// A listen-only stream has not confirmed its audio in time.
+    ListenerStalled,
 }
 
 /// How a host has failed a request.

@@ -6,7 +6,7 @@ use record::{Attempt, AttemptEnd, CdrEvent, Facts};
 
 use super::application::{Next, Runner};
 use super::ivr::{Act, IvrEvent};
-use crate::base::io::RelayChange;
+use crate::base::io::{Event, RelayChange};
 use crate::base::scope::Waiting;
 use crate::media::playback;
 use crate::wire::bot::StreamFacts;
@@ -52,6 +52,7 @@ impl Runner<'_> {
         self.app.bot.as_ref()?.attached.filter(|(_, it)| *it == number && self.cx.is_answered())?;
         let status = if let AttachmentEvent::Failed(why) = event {
             self.cx.note_with(CdrEvent::StreamFailed, why);
+            self.cx.report(Event::BotFailed(why));
             502
         } else {
             200

@@ -24,7 +24,7 @@ use trunk::settings::{Recording, RecordingFormat, SiprecMode};
 use trunk::{Hop, Name, Party, RecorderUri, Word as _};
 
 use crate::base::hangup::Hangup;
-use crate::base::io::RelayChange;
+use crate::base::io::{Event, RelayChange};
 use crate::base::scope::{Scope, Waiting};
 use crate::dialogs::Dialogs;
 use crate::media::samples::Samples;
@@ -383,7 +383,10 @@ impl Serving<'_> {
                     self.state.lost = Some("recording.required: the file can't be stored");
                 }
             }
-            (None, AttachmentEvent::Delayed) => self.cx.note(CdrEvent::StreamStalled),
+            (None, AttachmentEvent::Delayed) => {
+                self.cx.note(CdrEvent::StreamStalled);
+                self.cx.report(Event::ListenerStalled);
+            }
             (_, event) => {
                 let Some(at) = self.state.record.listeners.iter().position(|it| it.number == number) else {
                     return;
@@ -393,6 +396,7 @@ impl Serving<'_> {
                 self.state.is_changed = true;
                 if let AttachmentEvent::Failed(why) = event {
                     self.state.note_with(CdrEvent::StreamFailed, why);
+                    self.cx.report(Event::ListenerFailed(why));
                 }
             }
         }
@@ -472,6 +476,7 @@ impl Serving<'_> {
         }
         for (leg, why) in failed {
             self.state.note_with(CdrEvent::SiprecFailed, why);
+            self.cx.report(Event::RecorderFailed(why));
             let terms = (leg.is_required, leg.wants_srtp);
             let is_restarting =
                 [HUNG_UP, DIALOG_GONE].contains(&why) || self.state.recalled.contains(&leg.uri);

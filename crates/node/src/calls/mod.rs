@@ -467,6 +467,16 @@ fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         Event::Rests(host, seconds) => {
             tracing::info!(call = %id, %host, seconds, "the host wants no calls for now: others come first");
         }
+        Event::RecorderFailed(why) => {
+            lock(&metrics.services).recorders.add(why);
+            tracing::warn!(call = %id, why, "a SIPREC recorder has failed");
+        }
+        Event::BotFailed(why) => lock(&metrics.services).bots.add(why),
+        Event::ListenerFailed(why) => lock(&metrics.services).listeners.add(why),
+        Event::ListenerStalled => {
+            lock(&metrics.services).listener_stalls += 1;
+            tracing::warn!(call = %id, "a listen-only stream does not take its audio");
+        }
         Event::OneWayAudio(side) => {
             add(&metrics.one_way_audio);
             tracing::warn!(call = %id, ?side, "one side is silent");

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::lock;
 use crate::observe::full::Full;
+use crate::observe::service_metrics::ServiceMetrics;
 use crate::observe::supply::SystemResources;
 use crate::observe::tally::Tally;
 
@@ -116,6 +117,8 @@ pub struct Metrics {
     pub srtp_forged: AtomicU64,
     /// Sums over the CDRs of calls that ended here.
     pub(crate) tally: Mutex<Tally>,
+    /// Failures of recorders, bots and listeners.
+    pub(crate) services: Mutex<ServiceMetrics>,
     /// The headroom of system resources.
     pub(crate) supplies: Arc<SystemResources>,
 }

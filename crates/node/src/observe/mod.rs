@@ -7,6 +7,7 @@ pub(crate) mod ended_calls;
 pub(crate) mod full;
 pub(crate) mod metrics;
 pub(crate) mod refused_sources;
+pub(crate) mod service_metrics;
 pub(crate) mod supply;
 pub(crate) mod tally;
 pub(crate) mod trace_buffer;

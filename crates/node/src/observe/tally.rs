@@ -58,6 +58,10 @@ impl Tally {
     /// Appends the sums in Prometheus' text format.
     pub(crate) fn write(&self, out: &mut String) {
         header(out, "refused_calls_total", "calls refused by a rule, by its setting", "counter");
+        // An alert needs this series from the start: Prometheus sees no increase in one that begins at 1.
+        if !self.refused.contains_key(TRANSCODING_RULE) {
+            let _ = writeln!(out, "banyan_refused_calls_total{{reason=\"{TRANSCODING_RULE}\"}} 0");
+        }
         for (rule, count) in &self.refused {
             let _ = writeln!(out, "banyan_refused_calls_total{{reason=\"{rule}\"}} {count}");
         }
@@ -86,6 +90,7 @@ fn rule(reason: &str) -> &str {
     if is_setting { name } else { "other" }
 }
 
+const TRANSCODING_RULE: &str = "media.transcoded_calls";
 /// Upper bounds of scores, in hundredths.
 const SCORES: [u16; 6] = [200, 300, 360, 400, 430, 450];
 

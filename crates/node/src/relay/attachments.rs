@@ -5,21 +5,29 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use env::{
     Attachment, AttachmentEvent, AttachmentOutput, AttachmentServices, BotCommand, Consumer, Feedback,
-    RelayEvent, RelayId,
+    RelayEvent, RelayId, RelayUsage,
 };
 use media::RelaySession;
 
 use super::{Relayed, Shared, SharedSession, lock};
 
-/// The open files and streams of all sessions.
+/// The attachments of all sessions.
 #[derive(Default)]
 pub(super) struct Consumers {
     pub(super) services: OnceLock<Arc<dyn AttachmentServices>>,
-    open: Mutex<BTreeMap<(RelayId, u16), Box<dyn Consumer>>>,
+    open: Mutex<BTreeMap<(RelayId, u16), Attached>>,
+}
+
+enum Attached {
+    /// A SIPREC recorder, whose packets the session sends itself.
+    Recorder,
+    File(Box<dyn Consumer>),
+    Bot(Box<dyn Consumer>),
+    Listener(Box<dyn Consumer>),
 }
 
 impl Consumers {
-    /// Opens a file or a stream, unless it is open.
+    /// Opens an attachment, unless it is open.
     pub(super) fn open(
         shared: &Arc<Shared>,
         (id, number): (RelayId, u16),
@@ -27,13 +35,22 @@ impl Consumers {
         attachment: &Attachment,
     ) {
         let consumers = &shared.consumers;
-        if matches!(attachment, Attachment::Fork(_)) || lock(&consumers.open).contains_key(&(id, number)) {
+        if lock(&consumers.open).contains_key(&(id, number)) {
             return;
         }
+        let attached = match attachment {
+            Attachment::Fork(_) => {
+                lock(&consumers.open).insert((id, number), Attached::Recorder);
+                return;
+            }
+            Attachment::Recording(_) => Attached::File,
+            Attachment::Stream(stream) if stream.is_two_way => Attached::Bot,
+            Attachment::Stream(_) => Attached::Listener,
+        };
         let feedback =
             Arc::new(Way { shared: Arc::downgrade(shared), session: Arc::downgrade(session), id, number });
         match consumers.services.get().and_then(|services| services.open(attachment, feedback.clone())) {
-            Some(consumer) => drop(lock(&consumers.open).insert((id, number), consumer)),
+            Some(consumer) => drop(lock(&consumers.open).insert((id, number), attached(consumer))),
             None => feedback.report(AttachmentEvent::Failed("unavailable")),
         }
     }
@@ -46,14 +63,29 @@ impl Consumers {
         }
         let open = lock(&self.open);
         for (number, output) in outputs {
-            open.get(&(id, number))
-                .into_iter()
-                .zip([output])
-                .for_each(|(consumer, output)| consumer.take(output));
+            if let Some(Attached::File(consumer) | Attached::Bot(consumer) | Attached::Listener(consumer)) =
+                open.get(&(id, number))
+            {
+                consumer.take(output);
+            }
         }
     }
 
-    /// Ends the files and streams of a session that have these numbers.
+    /// Counts the recorders, bots and listeners.
+    pub(super) fn usage(&self) -> RelayUsage {
+        let mut usage = RelayUsage::default();
+        for attached in lock(&self.open).values() {
+            match attached {
+                Attached::Recorder => usage.recorders += 1,
+                Attached::Bot(_) => usage.bots += 1,
+                Attached::Listener(_) => usage.listeners += 1,
+                Attached::File(_) => {}
+            }
+        }
+        usage
+    }
+
+    /// Ends the attachments of a session that have these numbers.
     pub(super) fn close(&self, id: RelayId, numbers: std::ops::RangeInclusive<u16>) {
         let range = (id, *numbers.start())..=(id, *numbers.end());
         let closed: Vec<_> = lock(&self.open).extract_if(range, |_, _| true).collect();

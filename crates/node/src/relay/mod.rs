@@ -31,7 +31,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use env::{
     Attachment, AttachmentServices, Clock, Exempt, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId,
-    RelaySide, Speech, SrtpMark, UploadedAudio,
+    RelaySide, RelayUsage, Speech, SrtpMark, UploadedAudio,
 };
 use machine::Instant;
 use media::RelaySession;
@@ -326,6 +326,10 @@ impl Relay for SocketRelay {
 
     fn has_codec_capacity(&self) -> bool {
         self.costly.load(Ordering::Relaxed) < self.costly_max
+    }
+
+    fn usage(&self) -> RelayUsage {
+        self.shared.usage(self.costly.load(Ordering::Relaxed), self.costly_max)
     }
 
     fn poll_events(&self, events: &mut Vec<RelayEvent>) {

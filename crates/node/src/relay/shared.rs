@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use env::{Attachment, AttachmentServices, Clock, Exempt, RelayEvent, RelayId};
+use env::{Attachment, AttachmentServices, Clock, Exempt, RelayEvent, RelayId, RelayUsage};
 use machine::Instant;
 
 use super::attachments::Consumers;
@@ -54,6 +54,11 @@ impl Shared {
             Some(attachment) => Consumers::open(self, (id, number), session, attachment),
             None => self.consumers.close(id, number..=number),
         }
+    }
+
+    /// See [`env::Relay::usage`]. The relay itself counts its costly streams.
+    pub fn usage(&self, costly: usize, costly_max: usize) -> RelayUsage {
+        RelayUsage { costly, costly_max, ..self.consumers.usage() }
     }
 
     /// See [`env::Relay::poll_events`].

@@ -31,7 +31,19 @@ fn recorders_that_are_silent_refuse_or_send_nonsense_end_a_call_only_if_it_requi
         }
         assert_eq!(ladder.record()["hangup_by"] == "caller", !is_required);
         assert!(!events(&ladder, "siprec-failed:").is_empty());
+        for why in ["no-answer", "refused", "unusable-answer"] {
+            assert_eq!(
+                metric(&ladder, &format!("banyan_siprec_failures_total{{reason=\"{why}\"}}")),
+                Some(1.0)
+            );
+        }
+        assert_eq!(metric(&ladder, "banyan_siprec_failures_total"), Some(3.0));
     }
+}
+
+/// A metric of the node that holds the home.
+fn metric(ladder: &Ladder, name: &str) -> Option<f64> {
+    tests::metrics::sum(&ladder.at(ladder.holder(), |node| node.metrics()), name)
 }
 
 /// Accepts the open INVITE and any that follow, with both streams at one port.
@@ -54,8 +66,10 @@ fn a_recorder_keeps_its_dialog_in_a_takeover_and_gets_nothing_of_a_pause() {
     let recorder = ladder.udp("192.0.2.40");
     let [caller, agent] = connect(&ladder);
     let session = recorder.is_called().with("Require: siprec");
+    assert_eq!(metric(&ladder, "banyan_siprec_sessions"), Some(0.0));
     accept(session);
     assert_two_way_audio(caller, agent);
+    assert_eq!(metric(&ladder, "banyan_siprec_sessions"), Some(1.0));
     session.received_audio().has(CALLER_HERTZ, 900).has(AGENT_HERTZ, 900);
 
     let api = ladder.api();
@@ -71,8 +85,11 @@ fn a_recorder_keeps_its_dialog_in_a_takeover_and_gets_nothing_of_a_pause() {
     session.received_audio().has(CALLER_HERTZ, 900).has(AGENT_HERTZ, 900).lacks(SECRET_HERTZ);
 
     recorder.is_not_called();
+    assert_eq!(metric(&ladder, "banyan_siprec_sessions"), Some(1.0));
     caller.hangs_up_on(agent);
     session.receives("BYE").responds(200);
+    ladder.wait(seconds(1));
+    assert_eq!(metric(&ladder, "banyan_siprec_sessions"), Some(0.0));
 }
 
 #[test]
