@@ -22,49 +22,54 @@ const NETWORK: &str = "networks = ['192.0.2.0/24']\n";
 
 fn trunk() -> Table {
     Table::new("[[trunk]]")
-        .key("name", [("'it'", "trunk it"), ("'shop'", "trunk shop")], |it| {
-            who(&format!("{it}{KNOWN}"), &ASKED)
+        .key("name", [("'it'", "trunk it"), ("'shop'", "trunk shop")], |setting| {
+            who(&format!("{setting}{KNOWN}"), &ASKED)
         })
-        .key("tenant", [("'acme'", "acme"), ("'globex'", "globex")], |it| {
+        .key("tenant", [("'acme'", "acme"), ("'globex'", "globex")], |setting| {
             let tenants = "[[tenant]]\nname = 'acme'\n[[tenant]]\nname = 'globex'\n";
-            let record = record(from_it(&format!("{tenants}{it}name = 'it'\n{CARRIERS}"), ""), 1);
+            let record = record(from_it(&format!("{tenants}{setting}name = 'it'\n{CARRIERS}"), ""), 1);
             record.tenant.expect("a tenant").to_string()
         })
-        .key("profile", [("'generic'", "8 0 18 101"), ("'kwebbl'", "8 0 101")], |it| {
-            let text = format!("{it}name = 'it'\ndelivery.targets = ['sip:198.51.100.1:5060']\n");
+        .key("profile", [("'generic'", "8 0 18 101"), ("'kwebbl'", "8 0 101")], |setting| {
+            let text = format!("{setting}name = 'it'\ndelivery.targets = ['sip:198.51.100.1:5060']\n");
             formats(&asked(&mut to_it(&text, "")).body())
         })
-        .key("region", [("'here'", "INVITE to 198.51.100.1"), ("'elsewhere'", "503 to 192.0.2.1")], |it| {
-            let region =
-                |name, at| format!("[[region]]\nname = '{name}'\nsignalling = ['{at}']\nmedia = ['{at}']\n");
-            let regions = region("here", "203.0.113.1") + &region("elsewhere", "203.0.113.2");
-            last(&mut from_it(&format!("{regions}{it}name = 'it'\n{CARRIERS}"), ""))
-        })
-        .key("tariff", [("'near'", "EUR"), ("'far'", "USD")], |it| {
+        .key(
+            "region",
+            [("'here'", "INVITE to 198.51.100.1"), ("'elsewhere'", "503 to 192.0.2.1")],
+            |setting| {
+                let region = |name, at| {
+                    format!("[[region]]\nname = '{name}'\nsignalling = ['{at}']\nmedia = ['{at}']\n")
+                };
+                let regions = region("here", "203.0.113.1") + &region("elsewhere", "203.0.113.2");
+                last(&mut from_it(&format!("{regions}{setting}name = 'it'\n{CARRIERS}"), ""))
+            },
+        )
+        .key("tariff", [("'near'", "EUR"), ("'far'", "USD")], |setting| {
             let tariffs =
                 "[[tariff]]\nname = 'near'\ncurrency = 'EUR'\n[[tariff]]\nname = 'far'\ncurrency = 'USD'\n";
-            let record = record(from_it(&format!("{tariffs}{it}name = 'it'\n{CARRIERS}"), ""), 1);
+            let record = record(from_it(&format!("{tariffs}{setting}name = 'it'\n{CARRIERS}"), ""), 1);
             record.price.expect("a price").currency
         })
         .key(
             "caller_ids",
             [("['+31201234567']", "+31201234567"), ("['+31207777777']", "+31207777777")],
-            |it| shown(&asked(&mut from_it(&format!("{it}name = 'it'\n{CARRIERS}"), ""))),
+            |setting| shown(&asked(&mut from_it(&format!("{setting}name = 'it'\n{CARRIERS}"), ""))),
         )
         .key(
             "default_caller_id",
             [("'+31201111111'", "+31201111111"), ("'+31202222222'", "+31202222222")],
-            |it| {
-                let text = format!("{it}name = 'it'\ncaller_ids = ['+31207777777']\n{CARRIERS}");
+            |setting| {
+                let text = format!("{setting}name = 'it'\ncaller_ids = ['+31207777777']\n{CARRIERS}");
                 shown(&asked(&mut from_it(&text, "")))
             },
         )
-        .key("quirks", [("[]", "183 to 192.0.2.1"), ("['ring-by-180']", "180 to 192.0.2.1")], |it| {
-            let mut w = from_it(&format!("{it}name = 'it'\n{CARRIERS}"), "");
+        .key("quirks", [("[]", "183 to 192.0.2.1"), ("['ring-by-180']", "180 to 192.0.2.1")], |setting| {
+            let mut w = from_it(&format!("{setting}name = 'it'\n{CARRIERS}"), "");
             answered(&mut w, "183 Session Progress", CONTACT)
         })
-        .key("trace", [("'memory'", "kept in memory"), ("'disk'", "kept on the disk")], |it| {
-            kept(&format!("{it}name = 'it'\n{CARRIERS}"))
+        .key("trace", [("'memory'", "kept in memory"), ("'disk'", "kept on the disk")], |setting| {
+            kept(&format!("{setting}name = 'it'\n{CARRIERS}"))
         })
 }
 
@@ -80,51 +85,54 @@ fn account() -> Table {
     let trunk = "[[trunk]]\nname = 'it'\naccess.networks = ['127.0.0.8/32']\naccess.auth = ['digest']\n\
         media.mode = 'direct'\n";
     Table::new("[[trunk.account]]")
-        .key("username", [("'it'", "100"), ("'else'", "407")], move |it| {
-            at_node::signs_in(&format!("{trunk}{it}password = 'secret'\n"), SignIn::Usual)
+        .key("username", [("'it'", "100"), ("'else'", "407")], move |setting| {
+            at_node::signs_in(&format!("{trunk}{setting}password = 'secret'\n"), SignIn::Usual)
         })
-        .key("password", [("'secret'", "100"), ("'other'", "407")], move |it| {
-            at_node::signs_in(&format!("{trunk}{it}username = 'it'\n"), SignIn::Usual)
+        .key("password", [("'secret'", "100"), ("'other'", "407")], move |setting| {
+            at_node::signs_in(&format!("{trunk}{setting}username = 'it'\n"), SignIn::Usual)
         })
 }
 
 fn sources() -> Table {
-    let in_network = |it: &Subject| it.with("access.networks = ['192.0.2.0/24']\n").identifies(&ASKED);
-    let identified = |it: &Subject| it.identifies(&ASKED);
+    let in_network =
+        |subject: &Subject| subject.with("access.networks = ['192.0.2.0/24']\n").identifies(&ASKED);
+    let identified = |subject: &Subject| subject.identifies(&ASKED);
     Table::new("[trunk.access]")
         .shared("networks", [("['192.0.2.0/24']", "it"), ("['198.51.100.0/24']", "nobody")], identified)
         .shared("hosts", [("['pbx.example.com']", "it"), ("['x.example.com']", "nobody")], identified)
         .shared("ports", [("[5060]", "it"), ("[5070]", "nobody")], in_network)
         .shared("transports", [("['udp']", "it"), ("['tls']", "nobody")], in_network)
-        .shared("ipv6", [("true", "it"), ("false", "nobody")], |it| {
+        .shared("ipv6", [("true", "it"), ("false", "nobody")], |subject| {
             let asked = Asked { source: "[2001:db8::1]:5060", ..ASKED };
-            it.with("access.networks = ['2001:db8::/32']\n").identifies(&asked)
+            subject.with("access.networks = ['2001:db8::/32']\n").identifies(&asked)
         })
 }
 
 fn registration() -> Table {
     const REGISTERS: &str = "[[gateway]]\nname = 'it'\ntargets = ['sip:AT-IT']\nregister = true\n\
         account = [{ username = 'it', password = 'secret' }]\n";
-    Table::new("[gateway.access]").key("expires_max", [("3600", "3600"), ("600", "600")], |it| {
-        at_node::requested_expiry(&format!("{REGISTERS}{it}"))
+    Table::new("[gateway.access]").key("expires_max", [("3600", "3600"), ("600", "600")], |setting| {
+        at_node::requested_expiry(&format!("{REGISTERS}{setting}"))
     })
 }
 
 fn access() -> Table {
     const BY_ADDRESS: &str = "auth = ['address']\n";
-    let by_address = |it: &str| who(&format!("{OPEN}{it}{NETWORK}{BY_ADDRESS}"), &ASKED);
+    let by_address = |setting: &str| who(&format!("{OPEN}{setting}{NETWORK}{BY_ADDRESS}"), &ASKED);
     let prefixed = Asked { called: "12345678*+31301111111", ..ASKED };
     Table::new("[trunk.access]")
-        .key("auth", [("['address']", "trunk it"), ("['digest']", "challenged")], |it| {
-            who(&format!("{OPEN}{it}{NETWORK}"), &ASKED)
+        .key("auth", [("['address']", "trunk it"), ("['digest']", "challenged")], |setting| {
+            who(&format!("{OPEN}{setting}{NETWORK}"), &ASKED)
         })
-        .key("tech_prefix", [("'12345678'", "trunk it"), ("'87654321'", "challenged")], move |it| {
-            who(&format!("{OPEN}{it}{NETWORK}auth = ['prefix']\n"), &prefixed)
+        .key("tech_prefix", [("'12345678'", "trunk it"), ("'87654321'", "challenged")], move |setting| {
+            who(&format!("{OPEN}{setting}{NETWORK}auth = ['prefix']\n"), &prefixed)
         })
         .key(
             "on_bad_prefix",
             [("'challenge'", "challenged"), ("'reject'", "refused by access.tech_prefix")],
-            |it| who(&format!("{OPEN}{it}{NETWORK}auth = ['prefix']\ntech_prefix = '87654321'\n"), &ASKED),
+            |setting| {
+                who(&format!("{OPEN}{setting}{NETWORK}auth = ['prefix']\ntech_prefix = '87654321'\n"), &ASKED)
+            },
         )
         .key(
             "account_header",
@@ -149,26 +157,27 @@ fn demands() -> Table {
         account = [{ username = 'it', password = 'secret' }]\n";
     const BY_DIGEST: &str = "networks = ['127.0.0.8/32']\nauth = ['digest']\n";
     const BY_ADDRESS: &str = "networks = ['127.0.0.8/32']\nauth = ['address']\n";
-    let signs_in = |how| move |it: &str| at_node::signs_in(&format!("{AT}{it}{BY_DIGEST}"), how);
-    let registers = |seconds| move |it: &str| at_node::registers(&format!("{AT}{it}{BY_DIGEST}"), seconds);
+    let signs_in = |how| move |setting: &str| at_node::signs_in(&format!("{AT}{setting}{BY_DIGEST}"), how);
+    let registers =
+        |seconds| move |setting: &str| at_node::registers(&format!("{AT}{setting}{BY_DIGEST}"), seconds);
     Table::new("[trunk.access]")
-        .key("digest", [("['MD5']", "MD5"), ("['SHA-256']", "SHA-256")], |it| {
-            at_node::challenge(&format!("{AT}{it}{BY_DIGEST}"))
+        .key("digest", [("['MD5']", "MD5"), ("['SHA-256']", "SHA-256")], |setting| {
+            at_node::challenge(&format!("{AT}{setting}{BY_DIGEST}"))
         })
         .key("qop", [("'optional'", "100"), ("'required'", "407")], signs_in(SignIn::Rfc2069))
-        .key("challenge_options", [("true", "407"), ("false", "200")], |it| {
-            at_node::answer(&format!("{AT}{it}auth = ['digest']\n"), |invite| {
+        .key("challenge_options", [("true", "407"), ("false", "200")], |setting| {
+            at_node::answer(&format!("{AT}{setting}auth = ['digest']\n"), |invite| {
                 invite.replace("INVITE", "OPTIONS")
             })
         })
-        .shared("interface", [("'inside'", "10.0.0.1:5060"), ("'absent'", "203.0.113.1:5060")], |it| {
+        .shared("interface", [("'inside'", "10.0.0.1:5060"), ("'absent'", "203.0.113.1:5060")], |subject| {
             // The ladder's home has this interface only if a trunk names it.
-            let it = it.with("[[trunk]]\nname = 'other'\naccess.interface = 'inside'\n");
-            asked(&mut it.is_called("")).from.to_string()
+            let subject = subject.with("[[trunk]]\nname = 'other'\naccess.interface = 'inside'\n");
+            asked(&mut subject.is_called("")).from.to_string()
         })
         .key("register", [("true", "200 for 100 s"), ("false", "403")], registers(100))
-        .key("bindings", [("1", "1 bound"), ("2", "2 bound")], |it| {
-            at_node::registers_twice(&format!("{AT}{it}{BY_DIGEST}"))
+        .key("bindings", [("1", "1 bound"), ("2", "2 bound")], |setting| {
+            at_node::registers_twice(&format!("{AT}{setting}{BY_DIGEST}"))
         })
         .key("expires_min", [("30", "200 for 100 s"), ("200", "423")], registers(100))
         .key("expires_max", [("3600", "200 for 900 s"), ("600", "200 for 600 s")], registers(900))
@@ -178,13 +187,13 @@ fn demands() -> Table {
                 ("['INVITE', 'BYE', 'UPDATE']", "INVITE, ACK, CANCEL, BYE, OPTIONS, PRACK, UPDATE"),
                 ("['INVITE', 'BYE']", "INVITE, ACK, CANCEL, BYE, OPTIONS, PRACK"),
             ],
-            |it| asked(&mut it.calls("")).get("Allow"),
+            |subject| asked(&mut subject.calls("")).get("Allow"),
         )
-        .shared("unsupported_method", [("'405'", "405"), ("'ignore'", "nothing")], |it| {
-            at_node::answer(&it.at_node(), |invite| invite.replace("INVITE", "MESSAGE"))
+        .shared("unsupported_method", [("'405'", "405"), ("'ignore'", "nothing")], |subject| {
+            at_node::answer(&subject.at_node(), |invite| invite.replace("INVITE", "MESSAGE"))
         })
-        .shared("extensions", [("['timer', '100rel']", "by PRACK"), ("['timer']", "plain")], |it| {
-            let mut w = it.calls("Supported: 100rel\r\n");
+        .shared("extensions", [("['timer', '100rel']", "by PRACK"), ("['timer']", "plain")], |subject| {
+            let mut w = subject.calls("Supported: 100rel\r\n");
             let invite = asked(&mut w);
             let lines = format!("{CONTACT}Require: 100rel\r\nRSeq: 77\r\n");
             w.receive(&invite.to.to_string(), &response(&invite, "183 Session Progress", "b1", &lines, ""));
@@ -192,8 +201,8 @@ fn demands() -> Table {
             let early = w.take("SIP/2.0 183").pop().expect("the caller hears of it");
             if early.get("RSeq") == "77" { "by PRACK" } else { "plain" }.to_owned()
         })
-        .key("strict_headers", [("false", "100"), ("true", "400")], |it| {
-            at_node::answer(&format!("{AT}{it}{BY_ADDRESS}"), |invite| {
+        .key("strict_headers", [("false", "100"), ("true", "400")], |setting| {
+            at_node::answer(&format!("{AT}{setting}{BY_ADDRESS}"), |invite| {
                 invite.replace("Max-Forwards: 70\r\n", "")
             })
         })

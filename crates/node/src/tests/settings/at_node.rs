@@ -62,13 +62,13 @@ pub(super) fn play(text: &str, then: impl AsyncFnOnce(&Bench, &Peer) -> String) 
                 bench.node.cluster().read(|state| state.version().has_numbered_fields())
             })
             .await;
-        let it = Peer::bind("127.0.0.8:0".parse().expect("literal")).await;
-        let text = text.replace("AT-IT", &it.at.to_string());
+        let peer = Peer::bind("127.0.0.8:0".parse().expect("literal")).await;
+        let text = text.replace("AT-IT", &peer.at.to_string());
         bench.apply(&text.replace("AT-CALLEE", &bench.callee.at.to_string())).await;
         if text.contains("[stir]") {
             bench.until("the key is read", || papers.is_read.load(Ordering::Relaxed)).await;
         }
-        then(&bench, &it).await
+        then(&bench, &peer).await
     })
 }
 
@@ -82,40 +82,40 @@ fn invite(name: &str, cseq: u32, from: SocketAddr) -> String {
 
 /// `it` calls, is challenged and authenticates. Returns the next response.
 pub(super) fn signs_in(text: &str, how: SignIn) -> String {
-    play(text, async |bench, it| {
-        it.send(bench.sip, &invite("one", 1, it.at)).await;
-        let challenge = it.expect("SIP/2.0 407").await;
+    play(text, async |bench, peer| {
+        peer.send(bench.sip, &invite("one", 1, peer.at)).await;
+        let challenge = peer.expect("SIP/2.0 407").await;
         let count = match how {
             SignIn::Usual => Some(1),
             SignIn::Rfc2069 => None,
         };
         let line = USER.answer_by(header(&challenge, "Proxy-Authenticate"), "INVITE", count);
-        it.send(bench.sip, &with(&invite("one", 2, it.at), &line)).await;
-        status(&it.expect("SIP/2.0 ").await)
+        peer.send(bench.sip, &with(&invite("one", 2, peer.at), &line)).await;
+        status(&peer.expect("SIP/2.0 ").await)
     })
 }
 
 /// By which algorithm `it` is asked for its password.
 pub(super) fn challenge(text: &str) -> String {
-    play(text, async |bench, it| {
-        it.send(bench.sip, &invite("one", 1, it.at)).await;
-        let challenge = it.expect("SIP/2.0 407").await;
+    play(text, async |bench, peer| {
+        peer.send(bench.sip, &invite("one", 1, peer.at)).await;
+        let challenge = peer.expect("SIP/2.0 407").await;
         field(header(&challenge, "Proxy-Authenticate"), "algorithm").to_owned()
     })
 }
 
 /// `it` registers for `seconds`. Returns the status and the granted expiry.
 pub(super) fn registers(text: &str, seconds: u32) -> String {
-    play(text, async |bench, it| {
+    play(text, async |bench, peer| {
         let ask = |cseq, line: &str| {
-            let register = request("REGISTER", "one", cseq, it.at, "<sip:it@localhost>", "");
+            let register = request("REGISTER", "one", cseq, peer.at, "<sip:it@localhost>", "");
             with(&register, &format!("{line}Expires: {seconds}\r\n"))
         };
-        it.send(bench.sip, &ask(1, "")).await;
-        let challenge = it.expect("SIP/2.0 401").await;
+        peer.send(bench.sip, &ask(1, "")).await;
+        let challenge = peer.expect("SIP/2.0 401").await;
         let line = USER.answer_by(header(&challenge, "WWW-Authenticate"), "REGISTER", Some(1));
-        it.send(bench.sip, &ask(2, &line)).await;
-        let answer = it.expect("SIP/2.0 ").await;
+        peer.send(bench.sip, &ask(2, &line)).await;
+        let answer = peer.expect("SIP/2.0 ").await;
         match answer.split("expires=").nth(1).and_then(|rest| rest.lines().next()) {
             Some(granted) => format!("{} for {granted} s", status(&answer)),
             None => status(&answer),
@@ -125,26 +125,26 @@ pub(super) fn registers(text: &str, seconds: u32) -> String {
 
 /// `it` registers two Contacts. Returns the number of those in the response.
 pub(super) fn registers_twice(text: &str) -> String {
-    play(text, async |bench, it| {
+    play(text, async |bench, peer| {
         let ask = |cseq, line: &str| {
-            let register = request("REGISTER", "one", cseq, it.at, "<sip:it@localhost>", "");
-            with(&register, &format!("{line}Contact: <sip:second@{}>\r\n", it.at))
+            let register = request("REGISTER", "one", cseq, peer.at, "<sip:it@localhost>", "");
+            with(&register, &format!("{line}Contact: <sip:second@{}>\r\n", peer.at))
         };
-        it.send(bench.sip, &ask(1, "")).await;
-        let challenge = it.expect("SIP/2.0 401").await;
+        peer.send(bench.sip, &ask(1, "")).await;
+        let challenge = peer.expect("SIP/2.0 401").await;
         let line = USER.answer_by(header(&challenge, "WWW-Authenticate"), "REGISTER", Some(1));
-        it.send(bench.sip, &ask(2, &line)).await;
-        format!("{} bound", it.expect("SIP/2.0 200").await.matches("\r\nContact:").count())
+        peer.send(bench.sip, &ask(2, &line)).await;
+        format!("{} bound", peer.expect("SIP/2.0 200").await.matches("\r\nContact:").count())
     })
 }
 
 /// The first answer to an INVITE of `it`, changed so.
 pub(super) fn answer(text: &str, change: impl Fn(&str) -> String) -> String {
-    play(text, async |bench, it| {
-        it.send(bench.sip, &change(&invite("one", 1, it.at))).await;
+    play(text, async |bench, peer| {
+        peer.send(bench.sip, &change(&invite("one", 1, peer.at))).await;
         let drops = bench.node.counters();
         tokio::select! {
-            answer = it.expect("SIP/2.0 ") => status(&answer),
+            answer = peer.expect("SIP/2.0 ") => status(&answer),
             () = bench.until("it is passed over", || drops.drops(Drop::Ignored) == 1) => "nothing".to_owned(),
         }
     })
@@ -152,18 +152,18 @@ pub(super) fn answer(text: &str, change: impl Fn(&str) -> String) -> String {
 
 /// `it` makes one call. Returns the same as [`second_call`].
 pub(super) fn first_call(text: &str) -> String {
-    play(text, async |bench, it| {
-        it.send(bench.sip, &invite("two", 1, it.at)).await;
-        response_to_second(it).await
+    play(text, async |bench, peer| {
+        peer.send(bench.sip, &invite("two", 1, peer.at)).await;
+        response_to_second(peer).await
     })
 }
 
 /// An outbound call prefers the gateway `it`. Returns its destination.
 pub(super) fn first_callee(text: &str) -> String {
-    play(text, async |bench, it| {
+    play(text, async |bench, peer| {
         bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
         tokio::select! {
-            _ = it.expect("INVITE ") => "it".to_owned(),
+            _ = peer.expect("INVITE ") => "it".to_owned(),
             _ = bench.callee.expect("INVITE ") => "the carrier".to_owned(),
         }
     })
@@ -171,20 +171,20 @@ pub(super) fn first_callee(text: &str) -> String {
 
 /// `it` makes two calls. Returns the response to the second, and whether it has Retry-After.
 pub(super) fn second_call(text: &str) -> String {
-    play(text, async |bench, it| {
-        it.send(bench.sip, &invite("one", 1, it.at)).await;
+    play(text, async |bench, peer| {
+        peer.send(bench.sip, &invite("one", 1, peer.at)).await;
         bench.callee.expect("INVITE ").await;
-        it.send(bench.sip, &invite("two", 1, it.at)).await;
-        response_to_second(it).await
+        peer.send(bench.sip, &invite("two", 1, peer.at)).await;
+        response_to_second(peer).await
     })
 }
 
 /// Two outbound calls can take only the gateway `it`. Returns the same as [`second_call`].
 pub(super) fn second_call_to_it(text: &str) -> String {
-    play(text, async |bench, it| {
+    play(text, async |bench, peer| {
         bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
-        let first = it.expect("INVITE ").await;
-        it.refuse(bench.sip, &first, "100 Trying", "").await;
+        let first = peer.expect("INVITE ").await;
+        peer.refuse(bench.sip, &first, "100 Trying", "").await;
         bench.caller.send(bench.sip, &invite("two", 1, bench.caller.at)).await;
         response_to_second(&bench.caller).await
     })
@@ -202,18 +202,18 @@ async fn response_to_second(caller: &Peer) -> String {
 
 /// The node registers with the gateway `it`. Returns the expiry that it asks for.
 pub(super) fn requested_expiry(text: &str) -> String {
-    play(text, async |_, it| header(&it.expect("REGISTER ").await, "Expires").to_owned())
+    play(text, async |_, peer| header(&peer.expect("REGISTER ").await, "Expires").to_owned())
 }
 
 /// Two outbound calls prefer the gateway `it`. Returns the destination of the second.
 pub(super) fn overflow(text: &str) -> String {
-    play(text, async |bench, it| {
+    play(text, async |bench, peer| {
         bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
-        let first = it.expect("INVITE ").await;
-        it.refuse(bench.sip, &first, "100 Trying", "").await;
+        let first = peer.expect("INVITE ").await;
+        peer.refuse(bench.sip, &first, "100 Trying", "").await;
         bench.caller.send(bench.sip, &invite("two", 1, bench.caller.at)).await;
         tokio::select! {
-            _ = it.expect("INVITE ") => "it".to_owned(),
+            _ = peer.expect("INVITE ") => "it".to_owned(),
             _ = bench.callee.expect("INVITE ") => "the carrier".to_owned(),
         }
     })
@@ -221,11 +221,11 @@ pub(super) fn overflow(text: &str) -> String {
 
 /// `it` makes a call that is answered. Returns the range of a hundred ports that contains our RTP port.
 pub(super) fn port(text: &str) -> String {
-    play(text, async |bench, it| {
-        it.send(bench.sip, &invite("one", 1, it.at)).await;
+    play(text, async |bench, peer| {
+        peer.send(bench.sip, &invite("one", 1, peer.at)).await;
         let asked = bench.callee.expect("INVITE ").await;
         bench.callee.answer(bench.sip, &asked, "200 OK", SDP).await;
-        let answer = it.expect("SIP/2.0 200").await;
+        let answer = peer.expect("SIP/2.0 200").await;
         let port = answer.split("m=audio ").nth(1).and_then(|rest| rest.split(' ').next()).expect("a port");
         format!("{}00", port.get(..3).expect("five digits"))
     })
@@ -233,27 +233,27 @@ pub(super) fn port(text: &str) -> String {
 
 /// A carrier calls the number of `it`: the name that `it` is shown.
 pub(super) fn name_shown(text: &str) -> String {
-    play(text, async |bench, it| {
+    play(text, async |bench, peer| {
         let call = invite("one", 1, bench.callee.at).replace("+493012345678", "+31207000001");
         bench.callee.send(bench.sip, &call).await;
-        let from = header(&it.expect("INVITE ").await, "From").to_owned();
+        let from = header(&peer.expect("INVITE ").await, "From").to_owned();
         from.split('"').nth(1).unwrap_or("none").to_owned()
     })
 }
 
 /// `it` calls through a carrier: where the certificate is that belongs to the call's signature.
 pub(super) fn signature(text: &str) -> String {
-    play(text, async |bench, it| {
-        it.send(bench.sip, &invite("one", 1, it.at)).await;
+    play(text, async |bench, peer| {
+        peer.send(bench.sip, &invite("one", 1, peer.at)).await;
         certificate_url(&bench.callee.expect("INVITE ").await)
     })
 }
 
 /// The same for an outbound call through the gateway `it`.
 pub(super) fn signature_to_it(text: &str) -> String {
-    play(text, async |bench, it| {
+    play(text, async |bench, peer| {
         bench.caller.send(bench.sip, &invite("one", 1, bench.caller.at)).await;
-        certificate_url(&it.expect("INVITE ").await)
+        certificate_url(&peer.expect("INVITE ").await)
     })
 }
 

@@ -12,28 +12,33 @@ pub(super) fn tables() -> Vec<Table> {
 }
 
 fn transcoding() -> Table {
-    Table::new("[trunk.media]").shared("transcode", [("'auto'", "9 101"), ("'never'", "488")], |it| {
+    Table::new("[trunk.media]").shared("transcode", [("'auto'", "9 101"), ("'never'", "488")], |subject| {
         // Without the route, the next gateway would take the call as it is.
         let route = "[[route]]\nname = 'all'\ngateways = ['it']\n";
-        let mut w = it.with("media.codecs = ['G722']\n").with_under(Kind::Gateway, route).is_called("");
+        let mut w = subject.with("media.codecs = ['G722']\n").with_under(Kind::Gateway, route).is_called("");
         w.commit_all();
         if w.take("SIP/2.0 488").is_empty() { formats(&asked(&mut w).body()) } else { "488".to_owned() }
     })
 }
 
 fn lookups() -> Table {
-    let ask = |it: &str| {
+    let ask = |setting: &str| {
         let mut w = to_it(
-            &format!("[[trunk]]\nname = 'it'\n{it}targets = ['lookup:https://crm.example/route']\n"),
+            &format!("[[trunk]]\nname = 'it'\n{setting}targets = ['lookup:https://crm.example/route']\n"),
             "",
         );
         w.commit_all();
         w.questions.pop().expect("the service is asked")
     };
     Table::new("[trunk.delivery]")
-        .key("lookup_timeout", [("'2s'", "2s"), ("'5s'", "5s")], move |it| format!("{:?}", ask(it).timeout))
-        .key("lookup_key", [("1", "first key: true"), ("2", "first key: false")], move |it| {
-            format!("first key: {}", ask(it).signature == ask("[trunk.delivery]\nlookup_key = 1\n").signature)
+        .key("lookup_timeout", [("'2s'", "2s"), ("'5s'", "5s")], move |setting| {
+            format!("{:?}", ask(setting).timeout)
+        })
+        .key("lookup_key", [("1", "first key: true"), ("2", "first key: false")], move |setting| {
+            format!(
+                "first key: {}",
+                ask(setting).signature == ask("[trunk.delivery]\nlookup_key = 1\n").signature
+            )
         })
 }
 
@@ -64,36 +69,38 @@ fn connect(w: &mut World) {
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
 }
 
-fn answered(it: &Subject) -> World {
-    let mut w = it.calls("");
+fn answered(subject: &Subject) -> World {
+    let mut w = subject.calls("");
     connect(&mut w);
     w.commit_all();
     w
 }
 
-fn recorders(it: &Subject) -> String {
-    let invites = answered(it).take("INVITE");
-    invites.iter().map(|it| it.to.ip().to_string()).collect::<Vec<_>>().join(" ")
+fn recorders(subject: &Subject) -> String {
+    let invites = answered(subject).take("INVITE");
+    invites.iter().map(|invite| invite.to.ip().to_string()).collect::<Vec<_>>().join(" ")
 }
 
 fn recording() -> Table {
     Table::new("[trunk.recording]")
         .shared("siprec", [("[]", ""), ("['sip:203.0.113.7']", "203.0.113.7")], recorders)
-        .shared("siprec_mode", [("'fallback'", "203.0.113.7"), ("'all'", "203.0.113.7 203.0.113.8")], |it| {
-            recorders(&it.with("recording.siprec = ['sip:203.0.113.7', 'sip:203.0.113.8']\n"))
-        })
-        .shared("siprec_srtp", [("true", "2 keys"), ("false", "0 keys")], |it| {
-            let resources = it.with("recording.siprec = ['sips:203.0.113.7']\n").as_caller();
+        .shared(
+            "siprec_mode",
+            [("'fallback'", "203.0.113.7"), ("'all'", "203.0.113.7 203.0.113.8")],
+            |subject| recorders(&subject.with("recording.siprec = ['sip:203.0.113.7', 'sip:203.0.113.8']\n")),
+        )
+        .shared("siprec_srtp", [("true", "2 keys"), ("false", "0 keys")], |subject| {
+            let resources = subject.with("recording.siprec = ['sips:203.0.113.7']\n").as_caller();
             let over = [trunk::Transport::Udp, trunk::Transport::Tls];
-            let mut w = World::begun(it.party(), CALLER, &call(""), resources, None, &over);
+            let mut w = World::begun(subject.party(), CALLER, &call(""), resources, None, &over);
             connect(&mut w);
             format!("{} keys", asked(&mut w).body().matches("a=crypto:1 ").count())
         })
-        .shared("file", [("'off'", "0 files"), ("'wav'", "1 files")], |it| {
-            format!("{} files", answered(it).attached)
+        .shared("file", [("'off'", "0 files"), ("'wav'", "1 files")], |subject| {
+            format!("{} files", answered(subject).attached)
         })
-        .shared("required", [("false", "0 BYE"), ("true", "2 BYE")], |it| {
-            let mut w = answered(&it.with("recording.siprec = ['sip:203.0.113.7']\n"));
+        .shared("required", [("false", "0 BYE"), ("true", "2 BYE")], |subject| {
+            let mut w = answered(&subject.with("recording.siprec = ['sip:203.0.113.7']\n"));
             let invite = asked(&mut w);
             w.receive("203.0.113.7:5060", &response(&invite, "503 Service Unavailable", "r1", "", ""));
             w.commit_all();

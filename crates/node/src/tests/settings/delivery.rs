@@ -24,43 +24,43 @@ const HEAD: &str = "[[trunk]]\nname = 'it'\n";
 const TARGETS: &str = "targets = ['sip:198.51.100.1']\n";
 
 fn delivery() -> Table {
-    let busy = |it: &Subject, status| answered(&mut it.is_called(""), status, "");
+    let busy = |subject: &Subject, status| answered(&mut subject.is_called(""), status, "");
     Table::new("[trunk.delivery]")
-        .key("targets", [("['sip:198.51.100.1']", FIRST), ("['sip:198.51.100.2']", SECOND)], |it| {
-            last(&mut to_it(&format!("{HEAD}{it}"), ""))
+        .key("targets", [("['sip:198.51.100.1']", FIRST), ("['sip:198.51.100.2']", SECOND)], |setting| {
+            last(&mut to_it(&format!("{HEAD}{setting}"), ""))
         })
-        .key("failover", [("['sip:198.51.100.2']", SECOND), ("[]", "500 to 192.0.2.1")], |it| {
-            answered(&mut to_it(&format!("{HEAD}{it}{TARGETS}"), ""), "503 Service Unavailable", "")
+        .key("failover", [("['sip:198.51.100.2']", SECOND), ("[]", "500 to 192.0.2.1")], |setting| {
+            answered(&mut to_it(&format!("{HEAD}{setting}{TARGETS}"), ""), "503 Service Unavailable", "")
         })
-        .shared("failover_on", [("['404']", SECOND), ("['5xx']", "404 to 192.0.2.1")], move |it| {
-            busy(it, "404 Not Found")
+        .shared("failover_on", [("['404']", SECOND), ("['5xx']", "404 to 192.0.2.1")], move |subject| {
+            busy(subject, "404 Not Found")
         })
-        .shared("stop_on", [("['486']", SECOND), ("['503']", "500 to 192.0.2.1")], move |it| {
-            busy(it, "503 Service Unavailable")
+        .shared("stop_on", [("['486']", SECOND), ("['503']", "500 to 192.0.2.1")], move |subject| {
+            busy(subject, "503 Service Unavailable")
         })
-        .shared("after_progress", [("'continue'", SECOND), ("'stop'", "500 to 192.0.2.1")], |it| {
-            let mut w = it.is_called("");
+        .shared("after_progress", [("'continue'", SECOND), ("'stop'", "500 to 192.0.2.1")], |subject| {
+            let mut w = subject.is_called("");
             rung_and_answered(&mut w, "503 Service Unavailable", "")
         })
 }
 
 fn tries() -> Table {
     Table::new("[trunk.delivery]")
-        .shared("tries", [("1", SECOND), ("2", FIRST)], |it| {
-            let mut w = it.is_called("");
+        .shared("tries", [("1", SECOND), ("2", FIRST)], |subject| {
+            let mut w = subject.is_called("");
             answered(&mut w, "503 Service Unavailable", "")
         })
-        .key("caller_id", [("'original'", "+31201234567"), ("'own'", "+31207777777")], |it| {
+        .key("caller_id", [("'original'", "+31201234567"), ("'own'", "+31207777777")], |setting| {
             let text = format!(
-                "{HEAD}default_caller_id = '+31207777777'\n{it}targets = ['number:+4930123456']\n{CARRIERS}"
+                "{HEAD}default_caller_id = '+31207777777'\n{setting}targets = ['number:+4930123456']\n{CARRIERS}"
             );
             shown(&asked(&mut to_it(&text, "")))
         })
-        .key("unmatched", [("'404'", "404 to 192.0.2.1"), ("'480'", "480 to 192.0.2.1")], |it| {
-            last(&mut from_it(&format!("{HEAD}caller_ids = ['+31201234567']\n{it}"), ""))
+        .key("unmatched", [("'404'", "404 to 192.0.2.1"), ("'480'", "480 to 192.0.2.1")], |setting| {
+            last(&mut from_it(&format!("{HEAD}caller_ids = ['+31201234567']\n{setting}"), ""))
         })
-        .key("max_duration", [("'1h'", "nothing"), ("'1m'", "BYE to 198.51.100.1")], |it| {
-            let mut w = from_it(&format!("{IT}{it}{CARRIERS}"), "");
+        .key("max_duration", [("'1h'", "nothing"), ("'1m'", "BYE to 198.51.100.1")], |setting| {
+            let mut w = from_it(&format!("{IT}{setting}{CARRIERS}"), "");
             connected(&mut w);
             w.after(Duration::from_secs(61));
             last(&mut w)
@@ -69,8 +69,9 @@ fn tries() -> Table {
 
 fn unmatched() -> Table {
     let cases = [("'404'", "404 to 192.0.2.1"), ("'480'", "480 to 192.0.2.1")];
-    Table::new("[gateway.delivery]").key("unmatched", cases, |it| {
-        let resources = resources(&format!("[[gateway]]\nname = 'it'\ntargets = ['sip:192.0.2.1']\n{it}"));
+    Table::new("[gateway.delivery]").key("unmatched", cases, |setting| {
+        let resources =
+            resources(&format!("[[gateway]]\nname = 'it'\ntargets = ['sip:192.0.2.1']\n{setting}"));
         last(&mut World::by(gateway("it"), CALLER, &call(""), resources))
     })
 }
@@ -82,8 +83,8 @@ const SENT_ON: &str = "INVITE to 198.51.100.9";
 const NOT_SENT_ON: &str = SECOND;
 
 /// A server redirects a call.
-fn moved(it: &Subject, lines: &str) -> World {
-    let mut w = it.with(lines).is_called("Subject: mine\r\n");
+fn moved(subject: &Subject, lines: &str) -> World {
+    let mut w = subject.with(lines).is_called("Subject: mine\r\n");
     let invite = asked(&mut w);
     w.sent.clear();
     w.receive(&invite.to.to_string(), &response(&invite, MOVED, "r1", CONTACT, ""));
@@ -94,21 +95,23 @@ fn moved(it: &Subject, lines: &str) -> World {
 fn redirect() -> Table {
     const TRUSTED: &str = "redirect.trusted = ['198.51.100.9']\n";
     Table::new("[trunk.redirect]")
-        .shared("follow", [("true", SENT_ON), ("false", NOT_SENT_ON)], |it| last(&mut moved(it, TRUSTED)))
-        .shared("trusted", [("['198.51.100.9']", SENT_ON), ("['198.51.100.7']", NOT_SENT_ON)], |it| {
-            last(&mut moved(it, FOLLOWED))
+        .shared("follow", [("true", SENT_ON), ("false", NOT_SENT_ON)], |subject| {
+            last(&mut moved(subject, TRUSTED))
         })
-        .shared("deny", [("[]", SENT_ON), ("['198.51.100.8/31']", NOT_SENT_ON)], |it| {
-            last(&mut moved(it, &format!("{FOLLOWED}{TRUSTED}")))
+        .shared("trusted", [("['198.51.100.9']", SENT_ON), ("['198.51.100.7']", NOT_SENT_ON)], |subject| {
+            last(&mut moved(subject, FOLLOWED))
         })
-        .shared("max_hops", [("1", SENT_ON), ("0", NOT_SENT_ON)], |it| {
-            last(&mut moved(it, &format!("{FOLLOWED}{TRUSTED}")))
+        .shared("deny", [("[]", SENT_ON), ("['198.51.100.8/31']", NOT_SENT_ON)], |subject| {
+            last(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}")))
         })
-        .shared("embedded_headers", [("'drop'", "mine"), ("'honour'", "sales")], |it| {
-            asked(&mut moved(it, &format!("{FOLLOWED}{TRUSTED}"))).get("Subject")
+        .shared("max_hops", [("1", SENT_ON), ("0", NOT_SENT_ON)], |subject| {
+            last(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}")))
         })
-        .shared("after_progress", [("'continue'", SENT_ON), ("'stop'", "480 to 192.0.2.1")], |it| {
-            let mut w = it.with(FOLLOWED).with(TRUSTED).is_called("");
+        .shared("embedded_headers", [("'drop'", "mine"), ("'honour'", "sales")], |subject| {
+            asked(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}"))).get("Subject")
+        })
+        .shared("after_progress", [("'continue'", SENT_ON), ("'stop'", "480 to 192.0.2.1")], |subject| {
+            let mut w = subject.with(FOLLOWED).with(TRUSTED).is_called("");
             rung_and_answered(&mut w, MOVED, CONTACT)
         })
 }
@@ -118,18 +121,23 @@ fn forwards() -> Table {
     const OTHER: &str = "[[trunk]]\nname = 'other'\ncaller_ids = ['+31201234567']\n";
     let stranger = "Contact: <sip:+31302222222@203.0.113.66>\r\n";
     Table::new("[trunk.redirect]")
-        .shared("untrusted", [("'reauthorize'", "+31302222222"), ("'reject'", "+31301111111")], move |it| {
-            // A trunk forwards as itself.
-            let it = it.with(FOLLOWED).with_under(Kind::Gateway, "redirect.reauthorize_as = 'pbx'\n");
-            let mut w = it.is_called("");
-            let invite = asked(&mut w);
-            w.receive(&invite.to.to_string(), &response(&invite, MOVED, "r1", stranger, ""));
-            let again = asked(&mut w);
-            again.start().split(['@', ':']).nth(1).unwrap_or_default().to_owned()
-        })
-        .shared("reauthorize_as", [("'pbx'", "pbx"), ("'other'", "other")], move |it| {
+        .shared(
+            "untrusted",
+            [("'reauthorize'", "+31302222222"), ("'reject'", "+31301111111")],
+            move |subject| {
+                // A trunk forwards as itself.
+                let subject =
+                    subject.with(FOLLOWED).with_under(Kind::Gateway, "redirect.reauthorize_as = 'pbx'\n");
+                let mut w = subject.is_called("");
+                let invite = asked(&mut w);
+                w.receive(&invite.to.to_string(), &response(&invite, MOVED, "r1", stranger, ""));
+                let again = asked(&mut w);
+                again.start().split(['@', ':']).nth(1).unwrap_or_default().to_owned()
+            },
+        )
+        .shared("reauthorize_as", [("'pbx'", "pbx"), ("'other'", "other")], move |subject| {
             let mut w =
-                it.with(&format!("{FOLLOWED}redirect.untrusted = 'reauthorize'\n{OTHER}")).is_called("");
+                subject.with(&format!("{FOLLOWED}redirect.untrusted = 'reauthorize'\n{OTHER}")).is_called("");
             answered(&mut w, MOVED, stranger);
             w.take("");
             let forwarded = w

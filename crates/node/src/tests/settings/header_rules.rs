@@ -8,7 +8,7 @@ use super::subject::Subject;
 
 pub(super) fn tables() -> Vec<Table> {
     let with = |more: &'static str| {
-        move |it: &Subject| all(&asked(&mut it.with(more).is_called(LINES)), "X-A").join(",")
+        move |subject: &Subject| all(&asked(&mut subject.with(more).is_called(LINES)), "X-A").join(",")
     };
     const SET: &str = "header = 'X-A'\nvalue = 'new'\n";
     vec![

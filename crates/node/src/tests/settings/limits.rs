@@ -19,17 +19,20 @@ pub(super) const PREFERRED: &str =
     "name = 'it'\ntargets = ['sip:AT-IT']\npriority = 1\nmedia.mode = 'direct'\n";
 
 fn limits() -> Table {
-    let second = |it: &str| second_call(&format!("{AT}{it}"));
+    let second = |setting: &str| second_call(&format!("{AT}{setting}"));
     Table::new("[trunk.limits]")
         .key("concurrent", [("1", "503"), ("2", "100")], second)
         .key("paid_legs", [("1", "503"), ("2", "100")], second)
-        .key("per_second", [("0", "503, later"), ("1", "100")], |it| first_call(&format!("{AT}{it}")))
+        .key("per_second", [("0", "503, later"), ("1", "100")], |setting| {
+            first_call(&format!("{AT}{setting}"))
+        })
         .key("per_minute", [("1", "503, later"), ("2", "100")], second)
         .key("per_hour", [("1", "403"), ("2", "100")], second)
         .key("per_day", [("1", "403"), ("2", "100")], second)
         .key("per_week", [("1", "403"), ("2", "100")], second)
-        .key("count_incoming", [("true", "it"), ("false", "")], |it| {
-            let text = format!("{CALLED}{it}{CARRIERS}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
+        .key("count_incoming", [("true", "it"), ("false", "")], |setting| {
+            let text =
+                format!("{CALLED}{setting}{CARRIERS}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
             let plan = resources(&text)
                 .plan(
                     &trunk::Party::Gateway { name: trunk::Name::new("carrier").expect("a name") },
@@ -39,9 +42,9 @@ fn limits() -> Table {
                 .expect("its own number");
             plan.windows.iter().map(ToString::to_string).collect()
         })
-        .key("hairpin", [("1", "1 slot"), ("2", "2 slots")], |it| {
+        .key("hairpin", [("1", "1 slot"), ("2", "2 slots")], |setting| {
             let text = format!(
-                "[[trunk]]\nname = 'it'\ndelivery.targets = ['sip:198.51.100.1']\n{it}\
+                "[[trunk]]\nname = 'it'\ndelivery.targets = ['sip:198.51.100.1']\n{setting}\
                  [[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n"
             );
             let plan = resources(&text).plan(&trunk("it"), "+31301111111", 1).expect("its own number");
@@ -53,8 +56,8 @@ fn limits() -> Table {
         .shared(
             "expected_peak",
             [("5", ""), ("6", "concurrent = 10 is less than twice the expected peak of 6")],
-            |it| {
-                let text = it.with("limits.concurrent = 10\n").alone();
+            |subject| {
+                let text = subject.with("limits.concurrent = 10\n").alone();
                 let checked = config::check(&[Source { path: "r.toml".to_owned(), text }]);
                 checked.problems.into_iter().map(|problem| problem.message).collect::<Vec<_>>().join(", ")
             },
@@ -63,11 +66,11 @@ fn limits() -> Table {
 
 fn gateway_limits() -> Table {
     const CASES: [Case; 2] = [("2", "it"), ("1", "the carrier")];
-    let second = |it: &str| overflow(&format!("[[gateway]]\n{PREFERRED}{it}"));
+    let second = |setting: &str| overflow(&format!("[[gateway]]\n{PREFERRED}{setting}"));
     Table::new("[gateway.limits]")
         .key("concurrent", CASES, second)
-        .key("per_second", [("0", "the carrier"), ("1", "it")], |it| {
-            first_callee(&format!("[[gateway]]\n{PREFERRED}{it}"))
+        .key("per_second", [("0", "the carrier"), ("1", "it")], |setting| {
+            first_callee(&format!("[[gateway]]\n{PREFERRED}{setting}"))
         })
         .key("per_minute", CASES, second)
         .key("per_hour", CASES, second)
@@ -76,8 +79,8 @@ fn gateway_limits() -> Table {
 }
 
 fn destinations() -> Table {
-    let calls = |it: &str| {
-        let planned = resources(&format!("{IT}{it}{CARRIERS}")).plan(&trunk("it"), "+31301111111", 1);
+    let calls = |setting: &str| {
+        let planned = resources(&format!("{IT}{setting}{CARRIERS}")).plan(&trunk("it"), "+31301111111", 1);
         planned.map_or_else(|reject| format!("refused by {}", reject.rule()), |_| "goes".to_owned())
     };
     Table::new("[trunk.destinations]")
@@ -97,13 +100,15 @@ fn destinations() -> Table {
             calls,
         )
         .key("pstn", [("true", "goes"), ("false", "refused by destinations.pstn")], calls)
-        .key("fallout", [("['+31301111111']", "goes"), ("[]", "refused by destinations.pstn")], move |it| {
-            calls(&format!("{it}pstn = false\n"))
-        })
+        .key(
+            "fallout",
+            [("['+31301111111']", "goes"), ("[]", "refused by destinations.pstn")],
+            move |setting| calls(&format!("{setting}pstn = false\n")),
+        )
 }
 
 fn answers() -> Table {
-    let second = |it: &str| second_call(&format!("{AT}limits.concurrent = 1\n{it}"));
+    let second = |setting: &str| second_call(&format!("{AT}limits.concurrent = 1\n{setting}"));
     Table::new("[trunk.answers]").key("concurrent", [("'480'", "480"), ("'603'", "603")], second).key(
         "retry_after",
         [("false", "503"), ("true", "503, later")],
@@ -114,8 +119,9 @@ fn answers() -> Table {
 /// The response when the only gateway of a route is full.
 fn gateway_answers() -> Table {
     const ROUTE: &str = "[[route]]\nname = 'all'\ngateways = ['it']\n";
-    let second =
-        |it: &str| second_call_to_it(&format!("{ROUTE}[[gateway]]\n{PREFERRED}concurrent = 1\n{it}"));
+    let second = |setting: &str| {
+        second_call_to_it(&format!("{ROUTE}[[gateway]]\n{PREFERRED}concurrent = 1\n{setting}"))
+    };
     Table::new("[gateway.answers]").key("concurrent", [("'480'", "480"), ("'603'", "603")], second).key(
         "retry_after",
         [("false", "486"), ("true", "486, later")],
@@ -124,6 +130,6 @@ fn gateway_answers() -> Table {
 }
 
 /// Calls at once of a gateway, by either of its keys for them.
-pub(super) fn gateway(it: &str) -> String {
-    overflow(&format!("{it}{PREFERRED}"))
+pub(super) fn gateway(setting: &str) -> String {
+    overflow(&format!("{setting}{PREFERRED}"))
 }

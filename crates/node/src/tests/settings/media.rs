@@ -21,17 +21,17 @@ pub(super) fn tables() -> Vec<Table> {
 }
 
 fn audio() -> Table {
-    let offered = |it: &Subject| formats(&asked(&mut it.is_called("")).body());
+    let offered = |subject: &Subject| formats(&asked(&mut subject.is_called("")).body());
     Table::new("[trunk.media]")
-        .shared("mode", [("'anchored'", "203.0.113.1"), ("'direct'", "192.0.2.1")], |it| {
-            let body = asked(&mut it.towards("media.mode = 'direct'\n").calls_a_carrier()).body();
+        .shared("mode", [("'anchored'", "203.0.113.1"), ("'direct'", "192.0.2.1")], |subject| {
+            let body = asked(&mut subject.towards("media.mode = 'direct'\n").calls_a_carrier()).body();
             body.lines().find_map(|line| line.strip_prefix("c=IN IP4 ")).unwrap_or_default().to_owned()
         })
         .shared("codecs", [("['PCMA']", "8 101"), ("['PCMU']", "0 101")], offered)
         .shared("dtmf", [("'rfc4733'", "8 0 18 101"), ("'inband'", "8 0")], offered)
-        .shared("dtmf_relaxed", [("false", "relaxed: false"), ("true", "relaxed: true")], |it| {
+        .shared("dtmf_relaxed", [("false", "relaxed: false"), ("true", "relaxed: true")], |subject| {
             let offer = OFFER.replace(" 101\r\na=rtpmap:101 telephone-event/8000", "");
-            let mut w = it.sends(&invite(&offer, ""));
+            let mut w = subject.sends(&invite(&offer, ""));
             let asked = ringing(&mut w);
             let answer = ANSWER.replace("AVP 8\r\n", "AVP 8 101\r\na=rtpmap:101 telephone-event/8000\r\n");
             w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, &answer));
@@ -47,29 +47,33 @@ fn audio() -> Table {
         .shared(
             "srtp",
             [("'optional'", "INVITE to 198.51.100.1"), ("'required'", "488 to 192.0.2.1")],
-            |it| last(&mut it.calls("")),
+            |subject| last(&mut subject.calls("")),
         )
-        .shared("t38", [("true", "INVITE to 198.51.100.1"), ("false", "488 to 192.0.2.1")], |it| {
-            last(&mut offers_fax(it))
+        .shared("t38", [("true", "INVITE to 198.51.100.1"), ("false", "488 to 192.0.2.1")], |subject| {
+            last(&mut offers_fax(subject))
         })
-        .shared("t38_9600", [("false", "14400"), ("true", "9600")], |it| {
-            let body = offers_fax(it).take("INVITE").pop().expect("the offer is passed on").body();
+        .shared("t38_9600", [("false", "14400"), ("true", "9600")], |subject| {
+            let body = offers_fax(subject).take("INVITE").pop().expect("the offer is passed on").body();
             body.lines().find_map(|line| line.strip_prefix("a=T38MaxBitRate:")).unwrap_or_default().to_owned()
         })
-        .shared("srtp_as_avp", [("false", "RTP/SAVP"), ("true", "RTP/AVP")], |it| {
-            let body = invited(&mut over_tls(it)).body();
+        .shared("srtp_as_avp", [("false", "RTP/SAVP"), ("true", "RTP/AVP")], |subject| {
+            let body = invited(&mut over_tls(subject)).body();
             assert!(body.contains("a=crypto:"));
             body.split_whitespace().find(|word| word.starts_with("RTP/")).unwrap_or_default().to_owned()
         })
-        .shared("srtp_with_tls", [("false", "INVITE to 198.51.100.1"), ("true", "488 to 192.0.2.1")], |it| {
-            let over = [Transport::Tls, Transport::Udp];
-            last(&mut World::begun(it.party(), CALLER, &call(""), it.as_caller(), None, &over))
-        })
+        .shared(
+            "srtp_with_tls",
+            [("false", "INVITE to 198.51.100.1"), ("true", "488 to 192.0.2.1")],
+            |subject| {
+                let over = [Transport::Tls, Transport::Udp];
+                last(&mut World::begun(subject.party(), CALLER, &call(""), subject.as_caller(), None, &over))
+            },
+        )
 }
 
 /// A call from `it` that is changed to T.38.
-fn offers_fax(it: &Subject) -> World {
-    let mut w = it.calls("");
+fn offers_fax(subject: &Subject) -> World {
+    let mut w = subject.calls("");
     let (_, ok) = connected(&mut w);
     let head = OFFER.split("m=").next().unwrap_or_default().replace("a 1 1", "a 1 2");
     let fax = format!("{head}m=image 4002 udptl t38\r\na=T38FaxVersion:0\r\na=T38MaxBitRate:14400\r\n");
@@ -81,28 +85,28 @@ fn offers_fax(it: &Subject) -> World {
 
 fn ways() -> Table {
     Table::new("[trunk.media]")
-        .shared("ports", [("'15000-15099'", "15000"), ("'16000-16099'", "16000")], |it| {
-            at_node::port(&it.at_node())
+        .shared("ports", [("'15000-15099'", "15000"), ("'16000-16099'", "16000")], |subject| {
+            at_node::port(&subject.at_node())
         })
-        .shared("nat", [("'auto'", "192.0.2.1:5070"), ("'always'", "192.0.2.1:40123")], |it| {
+        .shared("nat", [("'auto'", "192.0.2.1:5070"), ("'always'", "192.0.2.1:40123")], |subject| {
             let invite = call("").replace("UDP 192.0.2.1:5060", "UDP 192.0.2.1:5070");
-            let mut w = World::by(it.party(), "192.0.2.1:40123", &invite, it.as_caller());
+            let mut w = World::by(subject.party(), "192.0.2.1:40123", &invite, subject.as_caller());
             w.commit_all();
             w.take("SIP/2.0 100").pop().expect("it is heard").to.to_string()
         })
-        .shared("silence", [("'10s'", "10s"), ("'3s'", "3s")], |it| {
-            let mut w = it.calls_a_carrier();
+        .shared("silence", [("'10s'", "10s"), ("'3s'", "3s")], |subject| {
+            let mut w = subject.calls_a_carrier();
             connected(&mut w);
             format!("{:?}", w.entry.and_then(|entry| entry.silence).expect("it is watched"))
         })
-        .shared("timeout", [("'1m'", "0 BYE"), ("'10s'", "2 BYE")], |it| {
-            let mut w = it.calls("");
+        .shared("timeout", [("'1m'", "0 BYE"), ("'10s'", "2 BYE")], |subject| {
+            let mut w = subject.calls("");
             connected(&mut w);
             w.after(Duration::from_secs(10));
             format!("{} BYE", w.take("BYE").len())
         })
-        .shared("reinvite", [("'yes'", "told"), ("'never'", "not told")], |it| {
-            let mut w = it.calls("");
+        .shared("reinvite", [("'yes'", "told"), ("'never'", "not told")], |subject| {
+            let mut w = subject.calls("");
             connected(&mut w);
             w.adopt_at(ELSEWHERE);
             w.commit_all();
@@ -112,22 +116,22 @@ fn ways() -> Table {
 }
 
 fn timers() -> Table {
-    let wanted = |it: &Subject| {
-        let header = asked(&mut it.is_called("")).get("Session-Expires");
+    let wanted = |subject: &Subject| {
+        let header = asked(&mut subject.is_called("")).get("Session-Expires");
         header.split(';').next().unwrap_or_default().to_owned()
     };
     Table::new("[trunk.timers]")
         .shared("session", [("'off'", ""), ("'required'", "1800")], wanted)
         .shared("session_expires", [("1800", "1800"), ("600", "600")], wanted)
-        .shared("min_se", [("90", "INVITE to 198.51.100.1"), ("600", "422 to 192.0.2.1")], |it| {
+        .shared("min_se", [("90", "INVITE to 198.51.100.1"), ("600", "422 to 192.0.2.1")], |subject| {
             let lines = "Supported: timer\r\nSession-Expires: 300\r\n";
-            last(&mut it.calls(lines))
+            last(&mut subject.calls(lines))
         })
         .shared(
             "refresh",
             [("'update'", "UPDATE to 198.51.100.1"), ("'reinvite'", "INVITE to 198.51.100.1")],
-            |it| {
-                let mut w = it.is_called("");
+            |subject| {
+                let mut w = subject.is_called("");
                 let asked = ringing(&mut w);
                 let lines = format!(
                     "{CONTACT}Supported: timer\r\nAllow: INVITE, UPDATE\r\nSession-Expires: 600;refresher=uac\r\n"
@@ -146,11 +150,11 @@ fn timers() -> Table {
 
 fn transfer() -> Table {
     let cases = [("'pass'", "REFER to 198.51.100.1"), ("'local'", "NOTIFY to 192.0.2.1")];
-    Table::new("[trunk.transfer]").shared("mode", cases, |it| {
+    Table::new("[trunk.transfer]").shared("mode", cases, |subject| {
         let methods = "access.methods = ['INVITE', 'BYE', 'REFER', 'NOTIFY']\n";
         // A gateway can call only numbers of the cluster.
         let target = "[[number]]\ne164 = '+31302222222'\ntrunk = 'pbx'\n";
-        let mut w = it.with(methods).with_under(Kind::Gateway, target).towards(methods).calls("");
+        let mut w = subject.with(methods).with_under(Kind::Gateway, target).towards(methods).calls("");
         let (_, ok) = connected(&mut w);
         let refer = with_lines(&from_caller(&ok, "REFER", 2, ""), "Refer-To: <tel:+31302222222>\r\n");
         w.receive(CALLER, &refer);
@@ -160,8 +164,8 @@ fn transfer() -> Table {
 
 fn waits() -> Table {
     Table::new("[trunk.timers]")
-        .shared("ring", [("'1m'", "nothing"), ("'10s'", "408 to 192.0.2.1")], |it| {
-            let mut w = it.is_called("");
+        .shared("ring", [("'1m'", "nothing"), ("'10s'", "408 to 192.0.2.1")], |subject| {
+            let mut w = subject.is_called("");
             ringing(&mut w);
             w.after(Duration::from_secs(11));
             last(&mut w)
@@ -169,15 +173,15 @@ fn waits() -> Table {
         .shared(
             "no_response",
             [("'10s'", "INVITE to 198.51.100.1"), ("'2s'", "INVITE to 198.51.100.2")],
-            |it| {
-                let mut w = it.is_called("");
+            |subject| {
+                let mut w = subject.is_called("");
                 invited(&mut w);
                 w.after(Duration::from_secs(3));
                 last(&mut w)
             },
         )
-        .shared("progress", [("'1m'", "nothing"), ("'8s'", "INVITE to 198.51.100.2")], |it| {
-            let mut w = it.is_called("");
+        .shared("progress", [("'1m'", "nothing"), ("'8s'", "INVITE to 198.51.100.2")], |subject| {
+            let mut w = subject.is_called("");
             let invite = invited(&mut w);
             // A repeated 100 does not start the time again.
             for _ in 0..2 {
@@ -191,37 +195,43 @@ fn waits() -> Table {
 
 fn probe() -> Table {
     Table::new("[trunk.probe]")
-        .shared("interval", [("'10s'", "6 times a minute"), ("'0s'", "never")], |it| {
-            let Some(mut prober) = prober(it, false) else { return "never".to_owned() };
+        .shared("interval", [("'10s'", "6 times a minute"), ("'0s'", "never")], |subject| {
+            let Some(mut prober) = prober(subject, false) else { return "never".to_owned() };
             let mut asked = 0;
             while let Some(at) =
                 prober.poll_timeout().filter(|at| *at < Instant::ZERO + Duration::from_secs(60))
             {
                 prober.handle_timeout(at);
-                asked += std::iter::from_fn(|| prober.poll_output()).filter(|it| *it == Output::Ask).count();
+                asked += std::iter::from_fn(|| prober.poll_output())
+                    .filter(|output| *output == Output::Ask)
+                    .count();
                 prober.handle(at, Input::Answered(200));
             }
             format!("{asked} times a minute")
         })
-        .shared("down_after", [("1", "after 1"), ("3", "after 3")], |it| turns(it, false, Input::Silent))
-        .shared("up_after", [("1", "after 1"), ("3", "after 3")], |it| turns(it, true, Input::Answered(200)))
+        .shared("down_after", [("1", "after 1"), ("3", "after 3")], |subject| {
+            turns(subject, false, Input::Silent)
+        })
+        .shared("up_after", [("1", "after 1"), ("3", "after 3")], |subject| {
+            turns(subject, true, Input::Answered(200))
+        })
 }
 
 /// The prober of the target of `it`, if there is one.
-fn prober(it: &Subject, is_down: bool) -> Option<Prober> {
-    let resources = resources(&it.alone());
+fn prober(subject: &Subject, is_down: bool) -> Option<Prober> {
+    let resources = resources(&subject.alone());
     let probed = resources.probed().values().next()?;
     Some(Prober::start(Instant::ZERO, probed.probe.clone(), is_down, Rng::seeded([1; 32])))
 }
 
 /// After how many answers of this kind the target counts as down, or as up again.
-fn turns(it: &Subject, is_down: bool, input: Input) -> String {
-    let mut prober = prober(it, is_down).expect("it is watched");
+fn turns(subject: &Subject, is_down: bool, input: Input) -> String {
+    let mut prober = prober(subject, is_down).expect("it is watched");
     for asked in 1..=10 {
         let at = prober.poll_timeout().expect("it is asked again");
         prober.handle_timeout(at);
         prober.handle(at, input);
-        if std::iter::from_fn(|| prober.poll_output()).any(|it| it != Output::Ask) {
+        if std::iter::from_fn(|| prober.poll_output()).any(|output| output != Output::Ask) {
             return format!("after {asked}");
         }
     }

@@ -135,7 +135,7 @@ fn every_key_of_the_resource_file_changes_something() {
     let wrong: Vec<String> = std::thread::scope(|scope| {
         let play = |tables: fn() -> Vec<Table>| tables().iter().flat_map(Table::wrong).collect::<Vec<_>>();
         let played = ALL.map(|tables| scope.spawn(move || play(tables)));
-        played.into_iter().flat_map(|it| it.join().expect("panics are caught")).collect()
+        played.into_iter().flat_map(|thread| thread.join().expect("panics are caught")).collect()
     });
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

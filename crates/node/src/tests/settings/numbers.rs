@@ -17,28 +17,32 @@ const SAID: &str = "P-Asserted-Identity: <sip:+31202222222@192.0.2.1>\r\n";
 
 fn identity() -> Table {
     Table::new("[trunk.identity]")
-        .shared("accept", [("['pai', 'from']", "+31202222222"), ("['from']", "+31201234567")], |it| {
-            shown(&asked(&mut it.calls(SAID)))
+        .shared("accept", [("['pai', 'from']", "+31202222222"), ("['from']", "+31201234567")], |subject| {
+            shown(&asked(&mut subject.calls(SAID)))
         })
-        .key("require", [("[]", "INVITE to 198.51.100.1"), ("['pai']", "403 to 192.0.2.1")], |it| {
-            last(&mut from_it(&format!("{IT}{it}{CARRIERS}"), ""))
+        .key("require", [("[]", "INVITE to 198.51.100.1"), ("['pai']", "403 to 192.0.2.1")], |setting| {
+            last(&mut from_it(&format!("{IT}{setting}{CARRIERS}"), ""))
         })
-        .key("send", [("['from', 'pai']", "\"Al\" <sip:+31201234567@sbc.example>"), ("['from']", "")], |it| {
-            asked(&mut to_it(&format!("{CALLED}{it}"), "")).get("P-Asserted-Identity")
+        .key(
+            "send",
+            [("['from', 'pai']", "\"Al\" <sip:+31201234567@sbc.example>"), ("['from']", "")],
+            |setting| asked(&mut to_it(&format!("{CALLED}{setting}"), "")).get("P-Asserted-Identity"),
+        )
+        .key("on_foreign", [("'replace'", "+31201234567"), ("'pass'", "+31202222222")], |setting| {
+            shown(&asked(&mut from_it(&format!("{IT}{setting}{CARRIERS}"), SAID)))
         })
-        .key("on_foreign", [("'replace'", "+31201234567"), ("'pass'", "+31202222222")], |it| {
-            shown(&asked(&mut from_it(&format!("{IT}{it}{CARRIERS}"), SAID)))
-        })
-        .key("number_format", [("'any'", "INVITE to 198.51.100.1"), ("'+e164'", "484 to 192.0.2.1")], |it| {
-            dials(&format!("{IT}{it}{CARRIERS}"), "0301111111")
-        })
+        .key(
+            "number_format",
+            [("'any'", "INVITE to 198.51.100.1"), ("'+e164'", "484 to 192.0.2.1")],
+            |setting| dials(&format!("{IT}{setting}{CARRIERS}"), "0301111111"),
+        )
         .key(
             "dial_prefixes",
             [("{}", "INVITE to 198.51.100.1"), ("{ '90' = '+31' }", "INVITE to 198.51.100.2")],
-            |it| {
+            |setting| {
                 let dutch =
                     "[[gateway]]\nname = 'dutch'\ntargets = ['sip:198.51.100.2']\nprefixes = ['+31']\n";
-                dials(&format!("{IT}{it}{CARRIERS}{dutch}"), "90301111111")
+                dials(&format!("{IT}{setting}{CARRIERS}{dutch}"), "90301111111")
             },
         )
 }
@@ -59,23 +63,23 @@ fn names() -> Table {
     const AT: &str = "[[trunk]]\nname = 'it'\ncaller_ids = ['+31201234567']\nmedia.mode = 'direct'\n\
         access.networks = ['127.0.0.8/32']\naccess.auth = ['address']\ndelivery.targets = ['sip:AT-IT']\n";
     Table::new("[trunk.identity]")
-        .shared("display_name", [("'pass'", "\"Al\""), ("'none'", "")], |it| {
-            let from = asked(&mut it.calls("")).get("From");
+        .shared("display_name", [("'pass'", "\"Al\""), ("'none'", "")], |subject| {
+            let from = asked(&mut subject.calls("")).get("From");
             from.split('<').next().unwrap_or_default().trim().to_owned()
         })
-        .key("cnam_lookup", [("false", "none"), ("true", "JANE DOE")], |it| {
-            at_node::name_shown(&format!("{AT}{it}{NUMBER}"))
+        .key("cnam_lookup", [("false", "none"), ("true", "JANE DOE")], |setting| {
+            at_node::name_shown(&format!("{AT}{setting}{NUMBER}"))
         })
         .shared(
             "charge_info",
             [("false", ""), ("true", "identity.charge_info: a toll-free caller ID without P-Charge-Info")],
-            |it| {
-                let mut w = it.sends(&call("").replace("+31201234567", "+18335550100"));
+            |subject| {
+                let mut w = subject.sends(&call("").replace("+31201234567", "+18335550100"));
                 w.commit();
                 w.record.expect("it goes on").admit.facts.warnings.join(", ")
             },
         )
-        .key("stir", SIGNATURES, |it| at_node::signature(&format!("{AT}{it}{SIGNED}")))
+        .key("stir", SIGNATURES, |setting| at_node::signature(&format!("{AT}{setting}{SIGNED}")))
 }
 
 /// A carrier calls `it` with the level B. Returns the user in the P-Asserted-Identity that `it` gets.
@@ -90,15 +94,15 @@ const CARRIER: &str = "[[gateway]]\nname = 'carrier'\ntargets = ['sip:192.0.2.1'
 
 fn gateway_identity() -> Table {
     const DELIVERED: &str = "INVITE to 198.51.100.1";
-    let calls_nationally = |it: &str| {
-        let text = format!("{CALLED}{CARRIER}{it}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
+    let calls_nationally = |setting: &str| {
+        let text = format!("{CALLED}{CARRIER}{setting}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
         let invite = call("").replacen("+31301111111", "0301111111", 1);
         last(&mut World::by(gateway("carrier"), CALLER, &invite, resources(&text)))
     };
     let verstats = [("false", "+31202222222"), ("true", "+31202222222;verstat=TN-Validation-Passed")];
     Table::new("[gateway.identity]")
-        .key("send", [("['from', 'pai']", "<sip:+31201234567@sbc.example>"), ("['from']", "")], |it| {
-            asked(&mut from_it(&format!("{IT}{CARRIER}{it}"), "")).get("P-Asserted-Identity")
+        .key("send", [("['from', 'pai']", "<sip:+31201234567@sbc.example>"), ("['from']", "")], |setting| {
+            asked(&mut from_it(&format!("{IT}{CARRIER}{setting}"), "")).get("P-Asserted-Identity")
         })
         .key(
             "number_format",
@@ -106,10 +110,10 @@ fn gateway_identity() -> Table {
             calls_nationally,
         )
         .key("dial_prefixes", [("{}", "404 to 192.0.2.1"), ("{ '0' = '+31' }", DELIVERED)], calls_nationally)
-        .key("stir", SIGNATURES, |it| {
-            at_node::signature_to_it(&format!("[[gateway]]\n{PREFERRED}{it}{SIGNED}"))
+        .key("stir", SIGNATURES, |setting| {
+            at_node::signature_to_it(&format!("[[gateway]]\n{PREFERRED}{setting}{SIGNED}"))
         })
-        .key("trust_verstat", verstats, |it| verified(&format!("{CALLED}{CARRIER}{it}")))
+        .key("trust_verstat", verstats, |setting| verified(&format!("{CALLED}{CARRIER}{setting}")))
 }
 
 fn attestation() -> Table {
@@ -117,28 +121,28 @@ fn attestation() -> Table {
         ("'only_a'", "+31202222222;verstat=No-TN-Validation"),
         ("'suffix'", "+31202222222;verstat=TN-Validation-Passed-B"),
     ];
-    Table::new("[trunk.identity]").key("show_attestation", cases, |it| {
-        verified(&format!("{CALLED}{it}{CARRIER}identity.trust_verstat = true\n"))
+    Table::new("[trunk.identity]").key("show_attestation", cases, |setting| {
+        verified(&format!("{CALLED}{setting}{CARRIER}identity.trust_verstat = true\n"))
     })
 }
 
 fn headers() -> Table {
     const LINES: &str = "X-One: 1\r\nX-Two: 2\r\n";
     Table::new("[trunk.headers]")
-        .shared("drop", [("['X-One']", "-2"), ("['X-Two']", "1-")], |it| {
-            let invite = asked(&mut it.calls(LINES));
+        .shared("drop", [("['X-One']", "-2"), ("['X-Two']", "1-")], |subject| {
+            let invite = asked(&mut subject.calls(LINES));
             format!("{}-{}", invite.get("X-One"), invite.get("X-Two"))
         })
         .shared(
             "add",
             [("{ X-Of = '{call.from}' }", "+31201234567"), ("{ X-Of = '{call.to}' }", "+31301111111")],
-            |it| asked(&mut it.is_called("")).get("X-Of"),
+            |subject| asked(&mut subject.is_called("")).get("X-Of"),
         )
-        .key("add", [("{ X-Of = '{trunk.name}' }", "it"), ("{}", "")], |it| {
-            asked(&mut to_it(&format!("{CALLED}{it}"), "")).get("X-Of")
+        .key("add", [("{ X-Of = '{trunk.name}' }", "it"), ("{}", "")], |setting| {
+            asked(&mut to_it(&format!("{CALLED}{setting}"), "")).get("X-Of")
         })
-        .shared("tag", [("'X-One'", "1"), ("'X-Two'", "2")], |it| {
-            let record = record(it.calls(LINES), 1);
+        .shared("tag", [("'X-One'", "1"), ("'X-Two'", "2")], |subject| {
+            let record = record(subject.calls(LINES), 1);
             record.facts.tag.as_deref().expect("a tag").to_owned()
         })
 }
@@ -153,12 +157,12 @@ fn number() -> Table {
         .key(
             "e164",
             [("'+31301111111'", "INVITE to 198.51.100.1"), ("'+31302222222'", "404 to 198.51.100.1")],
-            move |it| called(&format!("{TWO}{CARRIERS}{it}trunk = 'it'\n")),
+            move |setting| called(&format!("{TWO}{CARRIERS}{setting}trunk = 'it'\n")),
         )
         .key(
             "trunk",
             [("'it'", "INVITE to 198.51.100.1"), ("'other'", "INVITE to 198.51.100.2")],
-            move |it| called(&format!("{TWO}{CARRIERS}{it}e164 = '+31301111111'\n")),
+            move |setting| called(&format!("{TWO}{CARRIERS}{setting}e164 = '+31301111111'\n")),
         )
         .key(
             "delivery",
@@ -166,17 +170,17 @@ fn number() -> Table {
                 ("['sip:198.51.100.3']", "INVITE to 198.51.100.3"),
                 ("['sip:198.51.100.4']", "INVITE to 198.51.100.4"),
             ],
-            move |it| called(&format!("{TWO}{CARRIERS}{it}e164 = '+31301111111'\ntrunk = 'it'\n")),
+            move |setting| called(&format!("{TWO}{CARRIERS}{setting}e164 = '+31301111111'\ntrunk = 'it'\n")),
         )
-        .key("cnam", [("'ACME'", "\"ACME\""), ("'GLOBEX'", "\"GLOBEX\"")], |it| {
-            let number = format!("{it}e164 = '+31201234567'\ntrunk = 'it'\n");
+        .key("cnam", [("'ACME'", "\"ACME\""), ("'GLOBEX'", "\"GLOBEX\"")], |setting| {
+            let number = format!("{setting}e164 = '+31201234567'\ntrunk = 'it'\n");
             let text = format!("{IT}identity.display_name = 'cnam'\n{CARRIERS}{number}");
             let from = asked(&mut from_it(&text, "")).get("From");
             from.split('<').next().unwrap_or_default().trim().to_owned()
         })
-        .key("cnam_lookup", [("false", "none"), ("true", "JANE DOE")], |it| {
+        .key("cnam_lookup", [("false", "none"), ("true", "JANE DOE")], |setting| {
             const AT: &str = "[[trunk]]\nname = 'it'\nmedia.mode = 'direct'\ndelivery.targets = ['sip:AT-IT']\n\
                 [cnam]\nurl = 'https://names.example/one?number={number}'\n";
-            at_node::name_shown(&format!("{AT}{it}e164 = '+31207000001'\ntrunk = 'it'\n"))
+            at_node::name_shown(&format!("{AT}{setting}e164 = '+31207000001'\ntrunk = 'it'\n"))
         })
 }

@@ -24,39 +24,39 @@ const OWN: &str = "name = 'own'\ntargets = ['sip:198.51.100.3']\n";
 
 fn carrier() -> Table {
     Table::new("[[gateway]]")
-        .key("name", [("'own'", "own"), ("'other'", "other")], |it| {
-            let text = format!("{IT}{it}targets = ['sip:198.51.100.1:5060']\n");
+        .key("name", [("'own'", "own"), ("'other'", "other")], |setting| {
+            let text = format!("{IT}{setting}targets = ['sip:198.51.100.1:5060']\n");
             record(from_it(&text, ""), 1).gateway.expect("a gateway").to_string()
         })
-        .key("targets", [("['sip:198.51.100.1']", FIRST), ("['sip:198.51.100.2']", SECOND)], |it| {
-            last(&mut from_it(&format!("{IT}{it}name = 'own'\n"), ""))
+        .key("targets", [("['sip:198.51.100.1']", FIRST), ("['sip:198.51.100.2']", SECOND)], |setting| {
+            last(&mut from_it(&format!("{IT}{setting}name = 'own'\n"), ""))
         })
-        .key("tenant", [("'acme'", THIRD), ("'globex'", FIRST)], |it| {
+        .key("tenant", [("'acme'", THIRD), ("'globex'", FIRST)], |setting| {
             let tenants = "[[tenant]]\nname = 'acme'\n[[tenant]]\nname = 'globex'\n";
-            last(&mut from_it(&format!("{tenants}{IT}tenant = 'acme'\n{it}{OWN}{CARRIERS}"), ""))
+            last(&mut from_it(&format!("{tenants}{IT}tenant = 'acme'\n{setting}{OWN}{CARRIERS}"), ""))
         })
-        .key("networks", [("['192.0.2.0/24']", "gateway own"), ("['203.0.113.0/24']", "nobody")], |it| {
-            who(&format!("{it}{OWN}"), &ASKED)
+        .key("networks", [("['192.0.2.0/24']", "gateway own"), ("['203.0.113.0/24']", "nobody")], |setting| {
+            who(&format!("{setting}{OWN}"), &ASKED)
         })
-        .key("trace", [("'memory'", "kept in memory"), ("'disk'", "kept on the disk")], |it| {
-            kept(&format!("{IT}{it}name = 'own'\ntargets = ['sip:198.51.100.1:5060']\n"))
+        .key("trace", [("'memory'", "kept in memory"), ("'disk'", "kept on the disk")], |setting| {
+            kept(&format!("{IT}{setting}name = 'own'\ntargets = ['sip:198.51.100.1:5060']\n"))
         })
 }
 
 fn share() -> Table {
-    let first = |it: &str| last(&mut from_it(&format!("{IT}{it}{OWN}{CARRIERS}"), ""));
+    let first = |setting: &str| last(&mut from_it(&format!("{IT}{setting}{OWN}{CARRIERS}"), ""));
     Table::new("[[gateway]]")
         .key("prefixes", [("['+31']", THIRD), ("['+32']", FIRST)], first)
         .key("priority", [("1", THIRD), ("30", FIRST)], first)
         .key("weight", [("65535", THIRD), ("0", FIRST)], first)
         .key("concurrent", [("2", "it"), ("1", "the carrier")], limits::gateway)
-        .key("register", [("true", SECOND), ("false", "404 to 198.51.100.3")], |it| {
+        .key("register", [("true", SECOND), ("false", "404 to 198.51.100.3")], |setting| {
             // Its carrier calls the Contact that we register with it; the number stands in To.
             let number = "[[trunk]]\nname = 'it'\ndelivery.targets = ['sip:198.51.100.2']\n\
                 [[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n";
             let account = "account = [{ username = 'acct-1', password = 'secret' }]\n";
             let invite = call("").replacen("sip:+31301111111@", "sip:acct-1@", 1);
-            let resources = resources(&format!("{it}{OWN}{account}{number}"));
+            let resources = resources(&format!("{setting}{OWN}{account}{number}"));
             last(&mut World::by(gateway("own"), "198.51.100.3:5060", &invite, resources))
         })
 }
@@ -90,15 +90,20 @@ fn vouched(account: &str) -> (String, bool) {
 
 fn account() -> Table {
     Table::new("[[gateway.account]]")
-        .key("username", [("'acct-1'", "acct-1"), ("'acct-2'", "acct-2")], |it| {
-            vouched(&format!("{it}password = 'secret'\n")).0
+        .key("username", [("'acct-1'", "acct-1"), ("'acct-2'", "acct-2")], |setting| {
+            vouched(&format!("{setting}password = 'secret'\n")).0
         })
-        .key("auth_username", [("'4711'", "4711 true"), ("'a@ims.example'", "a@ims.example true")], |it| {
-            let (name, is_right) = vouched(&format!("{it}username = 'acct-1'\npassword = 'secret'\n"));
-            format!("{name} {is_right}")
-        })
-        .key("password", [("'secret'", "right"), ("'other'", "wrong")], |it| {
-            let (_, is_right) = vouched(&format!("{it}username = 'acct-1'\n"));
+        .key(
+            "auth_username",
+            [("'4711'", "4711 true"), ("'a@ims.example'", "a@ims.example true")],
+            |setting| {
+                let (name, is_right) =
+                    vouched(&format!("{setting}username = 'acct-1'\npassword = 'secret'\n"));
+                format!("{name} {is_right}")
+            },
+        )
+        .key("password", [("'secret'", "right"), ("'other'", "wrong")], |setting| {
+            let (_, is_right) = vouched(&format!("{setting}username = 'acct-1'\n"));
             if is_right { "right" } else { "wrong" }.to_owned()
         })
 }
@@ -115,21 +120,23 @@ fn flow() -> Table {
         .key(
             "name",
             [("'menu'", "applied"), ("'x'", "number +31301111111 names flow menu, which does not exist")],
-            |it| apply(&format!("{NUMBER}{it}")).map_or_else(|error| error, |_| "applied".to_owned()),
+            |setting| {
+                apply(&format!("{NUMBER}{setting}")).map_or_else(|error| error, |_| "applied".to_owned())
+            },
         )
-        .key("fallout", [("'MainQueue'", "sip:MainQueue"), ("'Desk'", "sip:Desk")], move |it| {
-            let mut w = calls(&format!("{it}name = 'menu'\nsteps = [{{ fallout = {{}} }}]\n"));
+        .key("fallout", [("'MainQueue'", "sip:MainQueue"), ("'Desk'", "sip:Desk")], move |setting| {
+            let mut w = calls(&format!("{setting}name = 'menu'\nsteps = [{{ fallout = {{}} }}]\n"));
             let invite = asked(&mut w);
             invite.start().split([' ', '@']).nth(1).unwrap_or_default().to_owned()
         })
-        .key("fallout_via", [("'trunk'", THIRD), ("'gateway:second'", SECOND)], move |it| {
+        .key("fallout_via", [("'trunk'", THIRD), ("'gateway:second'", SECOND)], move |setting| {
             let rest = "name = 'menu'\nfallout = 'MainQueue'\nsteps = [{ fallout = {} }]\n";
-            last(&mut calls(&format!("{it}{rest}")))
+            last(&mut calls(&format!("{setting}{rest}")))
         })
         .key(
             "steps",
             [("[{ hangup = 486 }]", "486 to 192.0.2.1"), ("[{ hangup = 603 }]", "603 to 192.0.2.1")],
-            move |it| last(&mut calls(&format!("{it}name = 'menu'\n"))),
+            move |setting| last(&mut calls(&format!("{setting}name = 'menu'\n"))),
         )
 }
 
@@ -140,11 +147,11 @@ fn emergency() -> Table {
         last(&mut World::by(trunk("it"), "192.0.2.1:5060", &invite, resources))
     };
     Table::new("[emergency]")
-        .key("numbers", [("['111']", FIRST), ("['999']", "403 to 192.0.2.1")], move |it| {
-            calls_help(&format!("{it}gateways = ['carrier']\n"))
+        .key("numbers", [("['111']", FIRST), ("['999']", "403 to 192.0.2.1")], move |setting| {
+            calls_help(&format!("{setting}gateways = ['carrier']\n"))
         })
-        .key("gateways", [("['carrier']", FIRST), ("['second']", SECOND)], move |it| {
-            calls_help(&format!("{it}numbers = ['111']\n"))
+        .key("gateways", [("['carrier']", FIRST), ("['second']", SECOND)], move |setting| {
+            calls_help(&format!("{setting}numbers = ['111']\n"))
         })
 }
 
@@ -158,11 +165,11 @@ fn cnam() -> Table {
                 ("'https://names.example/one?number={number}'", "JANE DOE"),
                 ("'https://names.example/other?number={number}'", "JOHN ROE"),
             ],
-            |it| at_node::name_shown(&format!("{NUMBER}{it}")),
+            |setting| at_node::name_shown(&format!("{NUMBER}{setting}")),
         )
-        .key("timeout", [("'2s'", "JANE DOE"), ("'100ms'", "none")], |it| {
+        .key("timeout", [("'2s'", "JANE DOE"), ("'100ms'", "none")], |setting| {
             at_node::name_shown(&format!(
-                "{NUMBER}{it}url = 'https://names.example/slow?number={{number}}'\n"
+                "{NUMBER}{setting}url = 'https://names.example/slow?number={{number}}'\n"
             ))
         })
 }
@@ -172,12 +179,12 @@ fn stir() -> Table {
         access.networks = ['127.0.0.8/32']\naccess.auth = ['address']\n";
     const ONE: &str = "https://it.example/one.pem";
     Table::new("[stir]")
-        .key("key", [("'/etc/banyan/stir.pem'", ONE), ("'/etc/banyan/none.pem'", "not signed")], |it| {
-            at_node::signature(&format!("{AT}{it}certificate_url = '{ONE}'\n"))
+        .key("key", [("'/etc/banyan/stir.pem'", ONE), ("'/etc/banyan/none.pem'", "not signed")], |setting| {
+            at_node::signature(&format!("{AT}{setting}certificate_url = '{ONE}'\n"))
         })
         .key(
             "certificate_url",
             [("'https://it.example/one.pem'", ONE), ("'https://b.example/2.pem'", "https://b.example/2.pem")],
-            |it| at_node::signature(&format!("{AT}{it}key = '/etc/banyan/stir.pem'\n")),
+            |setting| at_node::signature(&format!("{AT}{setting}key = '/etc/banyan/stir.pem'\n")),
         )
 }

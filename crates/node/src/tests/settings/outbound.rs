@@ -25,8 +25,8 @@ pub(super) fn all(message: &Sent, name: &str) -> Vec<String> {
 }
 
 /// A field of the INVITE to `it`, without its tag.
-fn sent(it: &Subject, lines: &str, name: &str) -> String {
-    let value = asked(&mut it.is_called(lines)).get(name);
+fn sent(subject: &Subject, lines: &str, name: &str) -> String {
+    let value = asked(&mut subject.is_called(lines)).get(name);
     value.split(";tag=").next().unwrap_or_default().trim_start_matches("\"Al\" ").to_owned()
 }
 
@@ -37,7 +37,7 @@ fn caller() -> Table {
         .shared(
             "proxy",
             [("'sip:198.51.100.8'", "198.51.100.8:5060"), ("'sip:198.51.100.9:5080'", "198.51.100.9:5080")],
-            |it| asked(&mut it.is_called("")).to.to_string(),
+            |subject| asked(&mut subject.is_called("")).to.to_string(),
         )
         .shared(
             "from_domain",
@@ -45,25 +45,31 @@ fn caller() -> Table {
                 ("'a.example'", "<sip:+31201234567@a.example>"),
                 ("'2001:db8::1'", "<sip:+31201234567@[2001:db8::1]>"),
             ],
-            |it| sent(it, "", "From"),
+            |subject| sent(subject, "", "From"),
         )
-        .shared("from_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |it| {
-            sent(it, "", "From")
+        .shared("from_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |subject| {
+            sent(subject, "", "From")
         })
-        .shared("pai_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |it| {
-            sent(it, "", PAI)
+        .shared("pai_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |subject| {
+            sent(subject, "", PAI)
         })
-        .shared("ppi_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |it| {
-            sent(it, "", "P-Preferred-Identity")
+        .shared("ppi_user", [("'pilot'", "<sip:pilot@sbc.example>"), ("'{caller}'", OWN)], |subject| {
+            sent(subject, "", "P-Preferred-Identity")
         })
-        .shared("user_phone", [("false", OWN), ("true", "<sip:+31201234567@sbc.example;user=phone>")], |it| {
-            sent(it, "", "From")
-        })
+        .shared(
+            "user_phone",
+            [("false", OWN), ("true", "<sip:+31201234567@sbc.example;user=phone>")],
+            |subject| sent(subject, "", "From"),
+        )
         .key("request_user", [("'contact'", "s"), ("'number'", "+31207000001")], called_at_its_contact)
-        .shared("connected_identity", [("true", "<sip:+31301111111@sbc.example>"), ("false", "")], |it| {
-            let mut w = it.calls("");
-            answer(&mut w, "P-Asserted-Identity: <tel:+31301111111>\r\n").1.get(PAI)
-        })
+        .shared(
+            "connected_identity",
+            [("true", "<sip:+31301111111@sbc.example>"), ("false", "")],
+            |subject| {
+                let mut w = subject.calls("");
+                answer(&mut w, "P-Asserted-Identity: <tel:+31301111111>\r\n").1.get(PAI)
+            },
+        )
 }
 
 fn forms() -> Table {
@@ -74,12 +80,14 @@ fn forms() -> Table {
                 ("{ '+' = '' }", "<sip:31201234567@sbc.example>"),
                 ("{ '+31' = '0' }", "<sip:0201234567@sbc.example>"),
             ],
-            |it| sent(it, "", "From"),
+            |subject| sent(subject, "", "From"),
         )
         .shared(
             "asserted_prefixes",
             [("{}", "<sip:0201234567@sbc.example>"), ("{ '+' = '+' }", "<sip:+31201234567@sbc.example>")],
-            |it| sent(&it.with("outbound.caller_prefixes = { '+31' = '0' }\n"), "", "P-Asserted-Identity"),
+            |subject| {
+                sent(&subject.with("outbound.caller_prefixes = { '+31' = '0' }\n"), "", "P-Asserted-Identity")
+            },
         )
         .shared(
             "forwarder_prefixes",
@@ -87,12 +95,12 @@ fn forms() -> Table {
                 ("{}", "<sip:+31205550000@192.0.2.1>;reason=no-answer"),
                 ("{ '+' = '00' }", "<sip:0031205550000@sbc.example>;reason=no-answer"),
             ],
-            |it| sent(it, DIVERTED, "Diversion"),
+            |subject| sent(subject, DIVERTED, "Diversion"),
         )
         .shared(
             "forwarding",
             [("'auto'", ""), ("'history-info'", "<sip:+31205550000@sbc.example>;index=1")],
-            |it| sent(it, DIVERTED, "History-Info"),
+            |subject| sent(subject, DIVERTED, "History-Info"),
         )
 }
 
@@ -103,8 +111,8 @@ const PORTED: [Case; 2] = [
 ];
 
 fn gateway_parameters() -> Table {
-    Table::new("[gateway.outbound]").key("number_parameters", PORTED, |it| {
-        let text = format!("{IT}outbound.number_parameters = ['npdi']\n{CARRIER}{it}");
+    Table::new("[gateway.outbound]").key("number_parameters", PORTED, |setting| {
+        let text = format!("{IT}outbound.number_parameters = ['npdi']\n{CARRIER}{setting}");
         asked(&mut World::by(trunk("it"), CALLER, &ported(), resources(&text))).start().to_owned()
     })
 }
@@ -114,11 +122,12 @@ fn parameters() -> Table {
     const OTHER: &str = "INVITE sip:+31301111111;tgrp=b;trunk-context=b@198.51.100.1:5060;user=phone SIP/2.0";
     const CONTEXT: &str =
         "INVITE sip:+31301111111;tgrp=a;trunk-context=+31@198.51.100.1:5060;user=phone SIP/2.0";
-    let start =
-        |more: &'static str| move |it: &Subject| asked(&mut it.with(more).is_called("")).start().to_owned();
+    let start = |more: &'static str| {
+        move |subject: &Subject| asked(&mut subject.with(more).is_called("")).start().to_owned()
+    };
     Table::new("[trunk.outbound]")
-        .key("number_parameters", PORTED, |it| {
-            let text = format!("{CALLED}{it}{CARRIER}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
+        .key("number_parameters", PORTED, |setting| {
+            let text = format!("{CALLED}{setting}{CARRIER}[[number]]\ne164 = '+31301111111'\ntrunk = 'it'\n");
             asked(&mut World::by(gateway("carrier"), CALLER, &ported(), resources(&text))).start().to_owned()
         })
         .shared("tgrp", [("'a'", GROUP), ("'b'", OTHER)], start("outbound.trunk_context = 'b'\n"))
@@ -129,7 +138,9 @@ fn parameters() -> Table {
                 ("'request-uri'", "<sip:203.0.113.1:5060>"),
                 ("'contact'", "<sip:+31201234567;tgrp=a;trunk-context=b@203.0.113.1:5060>"),
             ],
-            |it| sent(&it.with("outbound.tgrp = 'a'\noutbound.trunk_context = 'b'\n"), "", "Contact"),
+            |subject| {
+                sent(&subject.with("outbound.tgrp = 'a'\noutbound.trunk_context = 'b'\n"), "", "Contact")
+            },
         )
         .shared(
             "cpc",
@@ -137,7 +148,7 @@ fn parameters() -> Table {
                 ("'ordinary'", "<sip:+31201234567;cpc=ordinary@sbc.example;user=phone>"),
                 ("'test'", "<sip:+31201234567;cpc=test@sbc.example;user=phone>"),
             ],
-            |it| sent(it, "", "From"),
+            |subject| sent(subject, "", "From"),
         )
 }
 
@@ -156,23 +167,23 @@ fn called_at_its_contact(lines: &str) -> String {
         "[[trunk]]\nname = 'it'\nmedia.mode = 'direct'\naccess.register = true\naccess.auth = ['digest']\n\
          account = [{{ username = 'it', password = 'secret' }}]\n{lines}[[number]]\ne164 = '+31207000001'\ntrunk = 'it'\n"
     );
-    play(&text, async |bench, it| {
+    play(&text, async |bench, peer| {
         let register = |cseq, line: &str| {
-            let text = request("REGISTER", "one", cseq, it.at, "<sip:it@localhost>", "");
-            with(&text.replace(header(&text, "Contact"), &format!("<sip:s@{}>", it.at)), line)
+            let text = request("REGISTER", "one", cseq, peer.at, "<sip:it@localhost>", "");
+            with(&text.replace(header(&text, "Contact"), &format!("<sip:s@{}>", peer.at)), line)
         };
-        it.send(bench.sip, &register(1, "")).await;
-        let challenge = it.expect("SIP/2.0 401").await;
+        peer.send(bench.sip, &register(1, "")).await;
+        let challenge = peer.expect("SIP/2.0 401").await;
         let user = User { name: "it", password: "secret" };
-        it.send(
+        peer.send(
             bench.sip,
             &register(2, &user.answer_by(header(&challenge, "WWW-Authenticate"), "REGISTER", Some(1))),
         )
         .await;
-        it.expect("SIP/2.0 200").await;
+        peer.expect("SIP/2.0 200").await;
         let invite = request("INVITE", "two", 1, bench.callee.at, "<sip:+31207000001@127.0.0.1>", SDP);
         bench.callee.send(bench.sip, &invite.replace("+493012345678", "+31207000001")).await;
-        it.expect("INVITE ").await.split([':', '@']).nth(1).unwrap_or_default().to_owned()
+        peer.expect("INVITE ").await.split([':', '@']).nth(1).unwrap_or_default().to_owned()
     })
 }
 
@@ -253,7 +264,7 @@ fn a_withheld_number_reaches_only_a_carrier_whatever_the_settings() {
         "{}",
         invite.text
     );
-    let fields = ["P-Asserted-Identity", "P-Preferred-Identity", "Privacy"].map(|it| invite.get(it));
+    let fields = ["P-Asserted-Identity", "P-Preferred-Identity", "Privacy"].map(|name| invite.get(name));
     assert_eq!(
         fields,
         ["<sip:+31201234567@ims.example;user=phone>", "<sip:+31201234567@ims.example;user=phone>", "id"]

@@ -25,29 +25,31 @@ pub(super) fn tables() -> Vec<Table> {
 
 fn table(name: &'static str, owner: &'static str) -> Table {
     let first = move |keys: &str| {
-        play(&format!("{owner}{keys}"), async |bench, it| call(bench, it, "one", None).await)
+        play(&format!("{owner}{keys}"), async |bench, peer| call(bench, peer, "one", None).await)
     };
     let answered = move |keys: &str, status: &'static str, delay_ms| {
-        play(&format!("{owner}{keys}{SERVERS}"), async |bench, it| {
-            call(bench, it, "one", Some((status, delay_ms))).await
+        play(&format!("{owner}{keys}{SERVERS}"), async |bench, peer| {
+            call(bench, peer, "one", Some((status, delay_ms))).await
         })
     };
     Table::new(name)
         .key("servers", [("[]", CALLED), ("['sip:AT-IT']", ASKED)], first)
-        .key("prefixes", [("['+44']", CALLED), ("['+1']", ASKED)], move |it| first(&format!("{it}{SERVERS}")))
-        .key("sent_prefixes", [("{}", ASKED), ("{ '+1' = '' }", "asked for 2025331234")], move |it| {
-            first(&format!("{it}{SERVERS}"))
+        .key("prefixes", [("['+44']", CALLED), ("['+1']", ASKED)], move |setting| {
+            first(&format!("{setting}{SERVERS}"))
         })
-        .key("on_failure", [("'continue'", CALLED), ("'refuse'", REFUSED)], move |it| {
-            answered(it, "500 Down", 0)
+        .key("sent_prefixes", [("{}", ASKED), ("{ '+1' = '' }", "asked for 2025331234")], move |setting| {
+            first(&format!("{setting}{SERVERS}"))
         })
-        .key("timeout", [("'20ms'", REFUSED), ("'2s'", CALLED)], move |it| {
-            answered(&format!("{it}on_failure = 'refuse'\n"), "404 Not Found", 200)
+        .key("on_failure", [("'continue'", CALLED), ("'refuse'", REFUSED)], move |setting| {
+            answered(setting, "500 Down", 0)
         })
-        .key("cache", [("'0s'", ASKED), ("'1h'", CALLED)], move |it| {
-            play(&format!("{owner}{it}{SERVERS}"), async |bench, it| {
-                call(bench, it, "one", Some(("404 Not Found", 0))).await;
-                call(bench, it, "two", None).await
+        .key("timeout", [("'20ms'", REFUSED), ("'2s'", CALLED)], move |setting| {
+            answered(&format!("{setting}on_failure = 'refuse'\n"), "404 Not Found", 200)
+        })
+        .key("cache", [("'0s'", ASKED), ("'1h'", CALLED)], move |setting| {
+            play(&format!("{owner}{setting}{SERVERS}"), async |bench, peer| {
+                call(bench, peer, "one", Some(("404 Not Found", 0))).await;
+                call(bench, peer, "two", None).await
             })
         })
         .key(
@@ -56,9 +58,9 @@ fn table(name: &'static str, owner: &'static str) -> Table {
                 ("'a.example'", "4.3.2.1.3.3.5.2.0.2.1.a.example"),
                 ("'b.example'", "4.3.2.1.3.3.5.2.0.2.1.b.example"),
             ],
-            move |it| {
+            move |setting| {
                 let carrier = "[[gateway]]\nname = 'carrier'\ntargets = ['sip:198.51.100.1']\n";
-                let resources = resources(&format!("{IT}{carrier}{owner}{it}"));
+                let resources = resources(&format!("{IT}{carrier}{owner}{setting}"));
                 let queries = trunk::NumberQuery::of_call(
                     &resources,
                     &trunk("it"),

@@ -30,7 +30,11 @@ pub(super) fn apply(text: &str) -> Result<Resources, String> {
     let set = config::read_resources(&[source], Notation::Toml, &Passwords::Refuse);
     let set = set.unwrap_or_else(|problems| panic!("{problems:#?} in\n{text}"));
     let seal = auth::Seal::new(&[7; 16]);
-    let kept = set.resources.into_iter().map(|it| it.with_passwords_kept("sbc.example", &seal)).collect();
+    let kept = set
+        .resources
+        .into_iter()
+        .map(|resource| resource.with_passwords_kept("sbc.example", &seal))
+        .collect();
     let mut resources = Resources::default();
     resources.apply(kept).map_err(|error| error.to_string())?;
     Ok(resources)

@@ -20,14 +20,15 @@ fn demotion(lines: &str, evidence: Evidence) -> String {
 }
 
 fn quality() -> Table {
-    let failing =
-        |more: &'static str| move |it: &str| demotion(&format!("{it}{more}"), Evidence::FailedAlone);
+    let failing = |more: &'static str| {
+        move |setting: &str| demotion(&format!("{setting}{more}"), Evidence::FailedAlone)
+    };
     Table::new("[gateway.quality]")
         .key("asr_min", [("0", "none"), ("50", "5m")], failing("calls_min = 5\n"))
         .key("calls_min", [("6", "none"), ("5", "5m")], failing("asr_min = 50\n"))
         .key("retry_after", [("'1m'", "1m"), ("'1h'", "1h")], failing("asr_min = 50\ncalls_min = 5\n"))
-        .key("pdd_max", [("'7s'", "none"), ("'5s'", "5m")], |it| {
-            demotion(&format!("{it}calls_min = 5\n"), Evidence::Delay(Duration::from_secs(6)))
+        .key("pdd_max", [("'7s'", "none"), ("'5s'", "5m")], |setting| {
+            demotion(&format!("{setting}calls_min = 5\n"), Evidence::Delay(Duration::from_secs(6)))
         })
 }
 
@@ -40,7 +41,8 @@ fn first(text: &str) -> String {
 
 fn schedule() -> Table {
     const ROUTE: &str = "[[route]]\nname = 'r'\ngateways = ['second']\nduring = 's'\n";
-    let with = |more: &'static str| move |it: &str| first(&format!("{ROUTE}{it}name = 's'\n{more}"));
+    let with =
+        |more: &'static str| move |setting: &str| first(&format!("{ROUTE}{setting}name = 's'\n{more}"));
     Table::new("[[schedule]]")
         .key(
             "time_zone",
@@ -49,21 +51,21 @@ fn schedule() -> Table {
         )
         .key("hours", [("['mon']", "second"), ("['tue']", "carrier")], with("time_zone = 'UTC'\n"))
         .key("holidays", [("['5 jan']", "second"), ("['4 jan']", "carrier")], with("time_zone = 'UTC'\n"))
-        .key("name", [("'a'", "a"), ("'b'", "b")], |it| {
-            resources(&format!("{it}time_zone = 'UTC'\n")).schedules.keys().map(Name::as_str).collect()
+        .key("name", [("'a'", "a"), ("'b'", "b")], |setting| {
+            resources(&format!("{setting}time_zone = 'UTC'\n")).schedules.keys().map(Name::as_str).collect()
         })
-        .key("tenant", [("'a'", "in use"), ("'b'", "deleted")], |it| {
+        .key("tenant", [("'a'", "in use"), ("'b'", "deleted")], |setting| {
             let tenants = "[[tenant]]\nname = 'a'\n[[tenant]]\nname = 'b'\n";
-            let mut resources = resources(&format!("{tenants}{it}name = 's'\ntime_zone = 'UTC'\n"));
+            let mut resources = resources(&format!("{tenants}{setting}name = 's'\ntime_zone = 'UTC'\n"));
             resources.delete(trunk::Kind::Tenant, "a").map_or("in use", |()| "deleted").to_owned()
         })
 }
 
 fn route() -> Table {
-    let routed = |it: &str| {
+    let routed = |setting: &str| {
         let schedules = "[[schedule]]\nname = 'open'\ntime_zone = 'UTC'\n\
             [[schedule]]\nname = 'closed'\ntime_zone = 'UTC'\nhours = ['sun']\n";
-        first(&format!("{schedules}{it}name = 'r'\ngateways = ['second']\n"))
+        first(&format!("{schedules}{setting}name = 'r'\ngateways = ['second']\n"))
     };
     Table::new("[[route]]").key("during", [("'open'", "second"), ("'closed'", "carrier")], routed).key(
         "outside",

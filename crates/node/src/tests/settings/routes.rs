@@ -17,39 +17,41 @@ const TARIFFS: &str = "[[tariff]]\nname = 'dear'\ncurrency = 'EUR'\nrates = [{ p
 fn route() -> Table {
     let calls = |text: &str| last(&mut from_it(text, ""));
     Table::new("[[route]]")
-        .key("takes_extensions", [("false", "refused"), ("true", "goes")], |it| {
-            extension(&format!("{it}name = 'all'\ngateways = ['carrier']\n"))
+        .key("takes_extensions", [("false", "refused"), ("true", "goes")], |setting| {
+            extension(&format!("{setting}name = 'all'\ngateways = ['carrier']\n"))
         })
-        .key("name", [("'all'", "a route"), ("'other'", "none")], |it| {
-            let resources = resources(&format!("{CARRIERS}{it}gateways = ['second']\n"));
+        .key("name", [("'all'", "a route"), ("'other'", "none")], |setting| {
+            let resources = resources(&format!("{CARRIERS}{setting}gateways = ['second']\n"));
             if resources.get(Kind::Route, "all").is_some() { "a route" } else { "none" }.to_owned()
         })
-        .key("tenant", [("'acme'", SECOND), ("'globex'", FIRST)], move |it| {
+        .key("tenant", [("'acme'", SECOND), ("'globex'", FIRST)], move |setting| {
             let tenants = "[[tenant]]\nname = 'acme'\n[[tenant]]\nname = 'globex'\n";
             calls(&format!(
-                "{tenants}{IT}tenant = 'acme'\n{CARRIERS}{it}name = 'all'\ngateways = ['second']\n"
+                "{tenants}{IT}tenant = 'acme'\n{CARRIERS}{setting}name = 'all'\ngateways = ['second']\n"
             ))
         })
-        .key("prefixes", [("['+31']", SECOND), ("['+32']", FIRST)], move |it| {
-            calls(&format!("{IT}{CARRIERS}{it}name = 'all'\ngateways = ['second']\n"))
+        .key("prefixes", [("['+31']", SECOND), ("['+32']", FIRST)], move |setting| {
+            calls(&format!("{IT}{CARRIERS}{setting}name = 'all'\ngateways = ['second']\n"))
         })
-        .key("gateways", [("['carrier', 'second']", FIRST), ("['second', 'carrier']", SECOND)], move |it| {
-            calls(&format!("{IT}{CARRIERS}{it}name = 'all'\n"))
-        })
-        .key("order", [("'listed'", FIRST), ("'price'", SECOND)], move |it| {
+        .key(
+            "gateways",
+            [("['carrier', 'second']", FIRST), ("['second', 'carrier']", SECOND)],
+            move |setting| calls(&format!("{IT}{CARRIERS}{setting}name = 'all'\n")),
+        )
+        .key("order", [("'listed'", FIRST), ("'price'", SECOND)], move |setting| {
             let carriers = "[[gateway]]\nname = 'one'\ntariff = 'dear'\ntargets = ['sip:198.51.100.1']\n\
                 [[gateway]]\nname = 'two'\ntariff = 'cheap'\ntargets = ['sip:198.51.100.2']\n";
-            calls(&format!("{TARIFFS}{IT}{carriers}{it}name = 'all'\ngateways = ['one', 'two']\n"))
+            calls(&format!("{TARIFFS}{IT}{carriers}{setting}name = 'all'\ngateways = ['one', 'two']\n"))
         })
 }
 
 fn gateway() -> Table {
-    Table::new("[[gateway]]").key("takes_extensions", [("false", "refused"), ("true", "goes")], |it| extension(&format!("{it}name = 'own'\ntargets = ['sip:198.51.100.9']\n"))).key("tariff", [("'dear'", FIRST), ("'cheap'", SECOND)], |it| {
+    Table::new("[[gateway]]").key("takes_extensions", [("false", "refused"), ("true", "goes")], |setting| extension(&format!("{setting}name = 'own'\ntargets = ['sip:198.51.100.9']\n"))).key("tariff", [("'dear'", FIRST), ("'cheap'", SECOND)], |setting| {
         // It stands beside one that costs what lies between.
         let between = "[[tariff]]\nname = 'middle'\ncurrency = 'EUR'\nrates = [{ prefix = '+31', per_minute = '0.05' }]\n\
             [[gateway]]\nname = 'one'\ntariff = 'middle'\ntargets = ['sip:198.51.100.1']\n";
         let own = "name = 'own'\ntargets = ['sip:198.51.100.2']\n";
-        last(&mut from_it(&format!("{TARIFFS}{between}{IT}{it}{own}"), ""))
+        last(&mut from_it(&format!("{TARIFFS}{between}{IT}{setting}{own}"), ""))
     })
 }
 
@@ -75,8 +77,8 @@ fn identity() -> Table {
     Table::new("[trunk.identity]").shared(
         "sent_prefixes",
         [("{}", "sip:+31301111111"), ("{ '+31' = '0' }", "sip:0301111111")],
-        |it| {
-            let invite = asked(&mut it.is_called(""));
+        |subject| {
+            let invite = asked(&mut subject.is_called(""));
             invite.start().split([' ', '@']).nth(1).unwrap_or_default().to_owned()
         },
     )

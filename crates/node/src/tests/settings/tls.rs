@@ -15,13 +15,14 @@ pub(super) fn tables() -> Vec<Table> {
 }
 
 /// A trunk calls `it`, all over TLS.
-pub(super) fn over_tls(it: &Subject) -> World {
-    let resources = it.as_callee_at("sip:198.51.100.1:5060;transport=tls");
+pub(super) fn over_tls(subject: &Subject) -> World {
+    let resources = subject.as_callee_at("sip:198.51.100.1:5060;transport=tls");
     World::begun(trunk("pbx"), CALLER, &call(""), resources, None, &[Transport::Tls])
 }
 
 fn tls() -> Table {
-    let identified = |it: &Subject| it.with("access.networks = ['192.0.2.0/24']\n").identifies(&ASKED);
+    let identified =
+        |subject: &Subject| subject.with("access.networks = ['192.0.2.0/24']\n").identifies(&ASKED);
     Table::new("[trunk.tls]")
         .shared(
             "peer_names",
@@ -31,7 +32,7 @@ fn tls() -> Table {
         .shared(
             "requires_contact_name",
             [("false", "it"), ("true", "refused by tls.requires_contact_name")],
-            move |it| identified(&it.with("tls.contact_name = 'x.example'\n")),
+            move |subject| identified(&subject.with("tls.contact_name = 'x.example'\n")),
         )
         .shared(
             "contact_name",
@@ -39,15 +40,15 @@ fn tls() -> Table {
                 ("'a.example'", "<sip:a.example:5060;transport=tls>"),
                 ("'b.example'", "<sip:b.example:5060;transport=tls>"),
             ],
-            |it| asked(&mut over_tls(it)).get("Contact"),
+            |subject| asked(&mut over_tls(subject)).get("Contact"),
         )
-        .shared("client_certificate", [("'auto'", "Auto"), ("'own'", "Named(\"own\")")], |it| {
-            let mut w = over_tls(it);
+        .shared("client_certificate", [("'auto'", "Auto"), ("'own'", "Named(\"own\")")], |subject| {
+            let mut w = over_tls(subject);
             let invite = asked(&mut w);
             format!("{:?}", client_certificate::of(&w.context.resources, invite.text.as_bytes()))
         })
-        .shared("reuse_inbound", [("true", "7"), ("false", "0")], |it| {
-            let mut w = over_tls(&it.with("media.srtp = 'off'\n"));
+        .shared("reuse_inbound", [("true", "7"), ("false", "0")], |subject| {
+            let mut w = over_tls(&subject.with("media.srtp = 'off'\n"));
             let (invite, ok) = connected(&mut w);
             let request = from_callee(&invite, "b1", "OPTIONS", 1, "");
             let message = OwnedMessage::parse(request.into(), Framing::Stream).expect("a request");
@@ -63,11 +64,11 @@ fn tls() -> Table {
 
 fn media() -> Table {
     Table::new("[trunk.media]")
-        .shared("late_offer", [("true", ""), ("false", "8 0 9 18 101")], |it| {
-            formats(&asked(&mut World::by(trunk("pbx"), CALLER, &invite("", ""), it.as_callee())).body())
+        .shared("late_offer", [("true", ""), ("false", "8 0 9 18 101")], |subject| {
+            formats(&asked(&mut World::by(trunk("pbx"), CALLER, &invite("", ""), subject.as_callee())).body())
         })
-        .shared("hold_inactive", [("false", "a=sendonly"), ("true", "a=inactive")], |it| {
-            let mut w = it.is_called("");
+        .shared("hold_inactive", [("false", "a=sendonly"), ("true", "a=inactive")], |subject| {
+            let mut w = subject.is_called("");
             let (_, ok) = connected(&mut w);
             w.receive(
                 CALLER,
