@@ -7,6 +7,7 @@
 //! - [`small_disk`]: a node whose disk can be filled; [`shortage`]: one whose machine fails it otherwise;
 //! - [`netns`]: network namespaces on one bridge, three nodes in them, and packet capture;
 //! - [`sipp`], [`baresip`], [`linphone`], [`carrier`], [`stack`], [`sippy`]: third-party peers; [`tone`]: audio analysis;
+//! - [`tone_calls`]: many calls whose audio shows what a recording lacks;
 //! - [`postgres`], [`kafka`], [`webhook`]: CDR sinks; [`collector`]: an OTLP collector; [`pages`]: a web server for
 //!   caller lookups; [`pebble`]: an ACME CA;
 //! - [`ladder`]: whole nodes in the simulated world, and scripted peers;
@@ -57,6 +58,7 @@ pub mod speech;
 pub mod stack;
 pub mod tables;
 pub mod tone;
+pub mod tone_calls;
 pub mod torture;
 pub mod trio;
 pub mod wait;

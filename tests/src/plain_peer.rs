@@ -176,13 +176,13 @@ impl End {
     }
 }
 
-fn bind(at: SocketAddr) -> UdpSocket {
+pub(crate) fn bind(at: SocketAddr) -> UdpSocket {
     let socket = UdpSocket::bind(at).expect("the port is free");
     socket.set_nonblocking(true).expect("it is open");
     socket
 }
 
 /// The rest of the first line that has this text.
-fn after<'a>(message: &'a str, start: &str) -> &'a str {
+pub(crate) fn after<'a>(message: &'a str, start: &str) -> &'a str {
     message.split_once(start).and_then(|(_, rest)| rest.lines().next()).unwrap_or_default()
 }

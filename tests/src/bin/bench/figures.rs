@@ -8,7 +8,7 @@ pub fn median(mut values: Vec<f64>) -> f64 {
     if values.len() % 2 == 1 { at(middle) } else { (at(middle.wrapping_sub(1)) + at(middle)) / 2.0 }
 }
 
-/// Histogram of log sync durations.
+/// Histogram of the durations of log syncs, or of commits.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Syncs {
     /// Number of syncs.
@@ -20,13 +20,22 @@ pub struct Syncs {
 impl Syncs {
     /// Reads `banyan_log_syncs_total` and `banyan_log_sync_seconds_bucket` from a page of metrics.
     pub fn read(metrics: &str) -> Self {
+        Self::read_series(metrics, "banyan_log_syncs_total", "banyan_log_sync_seconds_bucket")
+    }
+
+    /// The same for the time of commits.
+    pub fn read_commits(metrics: &str) -> Self {
+        Self::read_series(metrics, "banyan_commit_seconds_count", "banyan_commit_seconds_bucket")
+    }
+
+    fn read_series(metrics: &str, count: &str, buckets: &str) -> Self {
         let mut syncs = Self::default();
         for line in metrics.lines() {
             let Some((name, value)) = line.rsplit_once(' ') else { continue };
             let Ok(value) = value.parse::<f64>() else { continue };
-            if name.starts_with("banyan_log_syncs_total") {
+            if name.starts_with(count) {
                 syncs.count += value;
-            } else if let Some(labels) = name.strip_prefix("banyan_log_sync_seconds_bucket") {
+            } else if let Some(labels) = name.strip_prefix(buckets) {
                 let bound = labels.split_once("le=\"").and_then(|(_, rest)| rest.split_once('"'));
                 let bound = bound.and_then(|(bound, _)| bound.parse::<f64>().ok());
                 syncs.buckets.extend(bound.map(|bound| (bound, value)));

@@ -8,6 +8,7 @@ mod figures;
 mod generator;
 mod load;
 mod overload;
+mod recorded;
 mod records;
 mod report;
 mod rtp;
@@ -50,6 +51,9 @@ pub enum BenchError {
     /// The generator printed nothing that can be read.
     #[error("the generator failed: {0}")]
     Generator(String),
+    /// Calls have failed, or lack their recording.
+    #[error("{0} calls have failed or lack one file of the right length; the first are named above")]
+    WrongCalls(usize),
     /// A command line that makes no sense.
     #[error("{0}\n{USAGE}")]
     Usage(String),
@@ -69,6 +73,7 @@ fn main() -> ExitCode {
             Ok(())
         }
         ["records", rest @ ..] => records::Options::parse(rest).and_then(|options| records::run(&options)),
+        ["recorded", rest @ ..] => recorded::Options::parse(rest).and_then(|options| recorded::run(&options)),
         ["scale", rest @ ..] => scale::Options::parse(rest).and_then(|options| scale::run(&options)),
         ["tables", rest @ ..] => tables::run(rest),
         ["anchored", rest @ ..] => signalling::Settings::anchored(rest).and_then(|s| signalling::run(&s)),
@@ -96,4 +101,5 @@ const USAGE: &str = "usage: cargo xtask bench                measures everything
        cargo xtask bench tables [--divisors 10,1]
        cargo xtask bench rtp [--srtp] [--calls 200,500] [--rounds 3] [--seconds 5]
        cargo xtask bench records [--count 1000000] [--readers 100] [--rate 200] [--seconds 10]
+       cargo xtask bench recorded [--calls 300] [--seconds 180] [--nodes 3]
 example: cargo xtask bench signalling --parts cost --rounds 5";
