@@ -31,6 +31,15 @@ pub fn try_get(address: SocketAddr, path: &str) -> io::Result<Answer> {
     exchange(address, "GET", path, "", "", Duration::from_secs(3))
 }
 
+/// As [`get`], for a body that is no text. Gives the status and the body.
+///
+/// # Errors
+/// As [`get`].
+pub fn get_bytes(address: SocketAddr, path: &str) -> io::Result<(u16, Vec<u8>)> {
+    let response = transfer(address, "GET", path, "", "", wait::DEADLINE)?;
+    parse_bytes(&response).ok_or_else(|| io::ErrorKind::InvalidData.into())
+}
+
 /// Sends a request and reads the answer to its end.
 ///
 /// # Errors
@@ -61,6 +70,18 @@ fn exchange(
     body: &str,
     timeout: Duration,
 ) -> io::Result<Answer> {
+    let response = transfer(address, method, path, lines, body, timeout)?;
+    parse(&response).ok_or_else(|| io::ErrorKind::InvalidData.into())
+}
+
+fn transfer(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    lines: &str,
+    body: &str,
+    timeout: Duration,
+) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect_timeout(&address, timeout)?;
     stream.set_read_timeout(Some(timeout))?;
     stream.set_write_timeout(Some(timeout))?;
@@ -72,16 +93,21 @@ fn exchange(
     stream.write_all(body.as_bytes())?;
     let mut bytes = Vec::new();
     stream.read_to_end(&mut bytes)?;
-    parse(&bytes).ok_or_else(|| io::ErrorKind::InvalidData.into())
+    Ok(bytes)
 }
 
 fn parse(bytes: &[u8]) -> Option<Answer> {
+    let (status, body) = parse_bytes(bytes)?;
+    Some(Answer { status, body: String::from_utf8_lossy(&body).into_owned() })
+}
+
+fn parse_bytes(bytes: &[u8]) -> Option<(u16, Vec<u8>)> {
     let end = bytes.windows(4).position(|window| window == b"\r\n\r\n")?;
     let head = String::from_utf8_lossy(bytes.get(..end)?).to_ascii_lowercase();
     let status = head.split(' ').nth(1)?.parse().ok()?;
     let body = bytes.get(end + 4..)?;
     let body = if head.contains("transfer-encoding: chunked") { unchunk(body)? } else { body.to_vec() };
-    Some(Answer { status, body: String::from_utf8_lossy(&body).into_owned() })
+    Some((status, body))
 }
 
 fn unchunk(mut rest: &[u8]) -> Option<Vec<u8>> {

@@ -7,7 +7,7 @@
 //! - [`small_disk`]: a node whose disk can be filled; [`shortage`]: one whose machine fails it otherwise;
 //! - [`netns`]: network namespaces on one bridge, three nodes in them, and packet capture;
 //! - [`sipp`], [`baresip`], [`linphone`], [`carrier`], [`stack`], [`sippy`]: third-party peers; [`tone`]: audio analysis;
-//! - [`tone_calls`]: many calls whose audio shows what a recording lacks;
+//! - [`tone_calls`]: many calls whose audio shows what a recording lacks; [`seaweedfs`]: an S3 server;
 //! - [`postgres`], [`kafka`], [`webhook`]: CDR sinks; [`collector`]: an OTLP collector; [`pages`]: a web server for
 //!   caller lookups; [`pebble`]: an ACME CA;
 //! - [`ladder`]: whole nodes in the simulated world, and scripted peers;
@@ -49,6 +49,7 @@ pub mod record;
 pub mod recorder;
 pub mod replication;
 pub mod resources;
+pub mod seaweedfs;
 pub mod shortage;
 pub mod sipp;
 pub mod sippy;

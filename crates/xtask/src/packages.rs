@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::shell::{self, Failure, Run};
+use crate::tools;
 
 /// Real peers and networks for the scenarios, and a C++ compiler for libFuzzer.
 pub fn tests() -> Result<(), Failure> {
@@ -99,7 +100,8 @@ fn charts() -> Result<(), Failure> {
     Run::new("sh").args(["-c", CHARTS, "sh"]).args([folder]).run()
 }
 
-/// The peers of the shipped hooks: BIRD, and AWS's client with a mock of its API. Also a SIPREC recorder and a voice bot.
+/// The peers of the shipped hooks: BIRD, and AWS's client with a mock of its API. Also a SIPREC recorder, a voice bot
+/// and an S3 server.
 pub fn hook_peers() -> Result<(), Failure> {
     ensure(&[
         ("birdc", "bird2"),
@@ -116,7 +118,22 @@ pub fn hook_peers() -> Result<(), Failure> {
     ];
     modules("tools/pipecat", &[], &bot)?;
     let wanted = [("awscli", "1.45.11"), ("moto", "5.2.7"), ("flask", "3.1.3"), ("flask-cors", "6.0.2")];
-    modules("tools/aws", &[], &wanted).map(drop)
+    modules("tools/aws", &[], &wanted)?;
+    seaweedfs()
+}
+
+/// Debian has no package of it.
+fn seaweedfs() -> Result<(), Failure> {
+    let home = shell::target().join("tools/seaweedfs");
+    if shell::exists("weed") || home.join("bin/weed").is_file() {
+        return Ok(());
+    }
+    if !shell::exists("micromamba") {
+        let remedy =
+            "Install SeaweedFS, or micromamba to get it from conda-forge, then try again.".to_owned();
+        return Err(Failure::Missing { programs: vec!["weed"], remedy });
+    }
+    tools::from_conda_forge("seaweedfs", "4.18", &home)
 }
 
 /// The programs that the bench compares us with.

@@ -32,19 +32,7 @@ impl Tool {
     /// A download takes seconds and a build minutes, so conda-forge is tried first where its client is installed.
     fn install(&self, home: &Path) -> Result<(), Failure> {
         let Self { name, version } = self;
-        let download = Run::new("micromamba")
-            .args([
-                "create",
-                "--yes",
-                "--quiet",
-                "--override-channels",
-                "--channel",
-                "conda-forge",
-                "--prefix",
-            ])
-            .args([home])
-            .args([format!("{name}={version}")]);
-        if shell::exists("micromamba") && download.run().is_ok() {
+        if shell::exists("micromamba") && from_conda_forge(name, version, home).is_ok() {
             return Ok(());
         }
         // A debug build takes a third of the time, and is fast enough.
@@ -59,6 +47,15 @@ impl Tool {
         let printed = Run::new(program).args(["--version"]).read().unwrap_or_default();
         printed.split_whitespace().nth(1).is_some_and(|version| numbers(version) >= numbers(self.version))
     }
+}
+
+/// Installs a package of conda-forge below `home`, by micromamba.
+pub fn from_conda_forge(name: &str, version: &str, home: &Path) -> Result<(), Failure> {
+    Run::new("micromamba")
+        .args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--prefix"])
+        .args([home])
+        .args([format!("{name}={version}")])
+        .run()
 }
 
 fn numbers(version: &str) -> Vec<u32> {

@@ -39,7 +39,7 @@ fn encoded_by_libopus(streams: &[Vec<i16>], [bits_per_s, bandwidth, application]
 }
 
 /// An empty packet is a loss.
-fn decoded_by_libopus(streams: &[Packets], rate: Rate) -> Vec<Vec<i16>> {
+pub(crate) fn decoded_by_libopus(streams: &[Packets], rate: Rate) -> Vec<Vec<i16>> {
     let hertz = (rate.per_ms() * 1_000).to_string();
     serde_json::from_slice(&libopus(&["decode", &hertz], &json!(streams))).expect("samples")
 }

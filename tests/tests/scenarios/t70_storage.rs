@@ -1,4 +1,4 @@
-//! Recordings in moto's S3 server, which `cargo xtask prove --only hooks` installs.
+//! Recordings in the S3 servers of moto and SeaweedFS, which `cargo xtask prove --only hooks` installs.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -55,4 +55,53 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     let played = http::get(node.http(), &format!("/v1/recordings/{}", record.text("id"))).expect("an answer");
     assert!(played.body.starts_with("OggS"), "{}", played.status);
     assert!(!moto.output().contains("PUT /calls/parts/"), "a single node stores no parts");
+}
+
+mod timed {
+    use std::time::Duration;
+
+    use tests::seaweedfs::SeaweedFs;
+
+    use crate::scenarios::t30_recording_outage::{Outage, Storage};
+
+    impl Storage for SeaweedFs {
+        fn settings(&self) -> String {
+            SeaweedFs::settings(self)
+        }
+
+        fn go_away(&mut self) {
+            self.kill();
+        }
+
+        fn come_back(&mut self) {
+            self.restart();
+        }
+
+        fn names(&self) -> Vec<String> {
+            self.keys()
+        }
+
+        fn read(&self, name: &str) -> Vec<u8> {
+            SeaweedFs::read(self, name)
+        }
+    }
+
+    /// The nodes have the default `cluster.detect`, and the time of the takeover counts as missing.
+    fn assert_files_lack_at_most(limit: Duration, loses_node: bool) {
+        let (length, detect) = (Duration::from_secs(120), Duration::from_millis(500));
+        let outage = Outage { calls: 50, format: "wav", length, loses_node, detect };
+        for loss in outage.play(&mut SeaweedFs::start()) {
+            assert!(loss.missing <= limit, "{loss:?}");
+        }
+    }
+
+    #[test]
+    fn t70_fifty_recordings_are_whole_after_two_minutes_without_seaweedfs() {
+        assert_files_lack_at_most(Duration::from_millis(500), false);
+    }
+
+    #[test]
+    fn t70_fifty_recordings_survive_the_loss_of_their_node_in_two_minutes_without_seaweedfs() {
+        assert_files_lack_at_most(Duration::from_secs(2), true);
+    }
 }
