@@ -79,6 +79,8 @@ pub(crate) struct ProbeSteps {
 pub struct Outcome {
     /// The frame after the last stored part.
     pub(crate) end: u64,
+    /// The number of frames that have disappeared from the spool.
+    pub(crate) torn_frames: u64,
     /// The nodes whose probes are in the storage.
     pub(crate) nodes: Vec<u64>,
     /// The recordings that have parts.

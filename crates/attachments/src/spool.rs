@@ -208,15 +208,27 @@ impl Segment {
         self.frames * FRAME_BYTES
     }
 
-    /// Its audio. That of a deleted file is empty, since waiting would only hold up the rest of the recording.
+    /// Its audio.
     pub fn read(&self, spool: &dyn Spool) -> io::Result<Vec<u8>> {
-        match self.read_frames(spool, &self.range()) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                tracing::error!(file = self.file, "a file has disappeared from the spool; its audio is lost");
-                Ok(Vec::new())
-            }
-            result => result,
+        self.read_frames(spool, &self.range())
+    }
+
+    /// What its file still has. Waiting for a file that was deleted or cut would only hold up the rest of the recording.
+    pub fn intact_part(&self, spool: &dyn Spool) -> io::Result<Segment> {
+        let frames =
+            match self.read_frames(spool, &(self.offset.max(self.end().saturating_sub(1))..self.end())) {
+                Ok(last) if last.len() as u64 == FRAME_BYTES => self.frames,
+                Ok(_) => self.read(spool)?.len() as u64 / FRAME_BYTES,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
+                Err(error) => return Err(error),
+            };
+        if frames < self.frames {
+            tracing::error!(
+                file = self.file,
+                "a file of the spool was deleted or cut; only a second node can add its audio"
+            );
         }
+        Ok(Segment { frames, ..self.clone() })
     }
 
     pub fn remove(&self, spool: &dyn Spool) {

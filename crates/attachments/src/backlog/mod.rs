@@ -26,6 +26,8 @@ pub(crate) struct Backlog {
     files_due: VecDeque<String>,
     /// What the second nodes and the owners of copies have not been told yet.
     uploads: Vec<Upload>,
+    /// The recordings of which the spool has lost audio, until their copies are dealt with.
+    torn: BTreeSet<String>,
     /// Segments whose files are to be deleted.
     obsolete: Vec<Segment>,
     /// The number of running jobs in [`Lane::Parts`].
@@ -268,18 +270,23 @@ impl Backlog {
         self.parts_running -= 1;
     }
 
-    /// A job has moved its segments to the storage.
-    pub fn succeeded(&mut self, lane: Lane, recording: &str) {
+    /// A job has moved its segments to the storage, or what was left of them if the spool `is_torn`.
+    pub fn succeeded(&mut self, lane: Lane, recording: &str, is_torn: bool) {
+        let policy = self.parts_policy();
         self.release(lane);
         let Some(entry) = self.entries.get_mut(recording) else { return };
         for segment in entry.uploading.drain(..) {
             self.used -= segment.bytes();
-            entry.stored.insert(segment.range());
+            if !is_torn {
+                entry.stored.insert(segment.range());
+            }
+        }
+        if is_torn {
+            self.torn.insert(recording.to_owned());
         }
         entry.activity = Activity::Idle;
         entry.failures = 0;
-        let policy = self.parts_policy();
-        let entry = self.entries.get_mut(recording).expect("it was found above");
+
         if entry.segments.is_empty() {
             let has_file = lane == Lane::Files;
             self.uploads.push(Upload {

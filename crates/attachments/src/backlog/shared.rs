@@ -36,6 +36,16 @@ impl Backlog {
         self.entries.get(recording).is_some_and(|entry| entry.ended_at.is_some())
     }
 
+    /// Whether the last upload of a recording has failed.
+    pub fn has_failed(&self, recording: &str) -> bool {
+        self.entries.get(recording).is_some_and(|entry| entry.failures > 0)
+    }
+
+    /// Whether an upload has found a segment of this recording shorter than it was written.
+    pub fn take_torn(&mut self, recording: &str) -> bool {
+        self.torn.remove(recording)
+    }
+
     pub fn is_writing_file(&self, recording: &str) -> bool {
         let activity = self.entries.get(recording).map(|entry| entry.activity);
         matches!(activity, Some(Activity::Queued(Lane::Files) | Activity::Running(Lane::Files, _)))

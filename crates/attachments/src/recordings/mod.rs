@@ -229,21 +229,26 @@ impl Recordings {
                 Ok(Outcome { end, ..Outcome::default() })
             }
             Work::StorePart { recording, segment } => {
-                let bytes = segment.read(spool)?;
-                if !bytes.is_empty() {
-                    let name = part_name(recording, segment.offset, segment.frames);
+                let intact = segment.intact_part(spool)?;
+                if intact.frames > 0 {
+                    let bytes = intact.read(spool)?;
+                    let name = part_name(recording, intact.offset, intact.frames);
                     store.put(&name, &mut bytes.as_slice(), bytes.len() as u64)?;
                 }
                 segment.remove(spool);
-                Ok(Outcome::default())
+                Ok(Outcome { torn_frames: segment.frames - intact.frames, ..Outcome::default() })
             }
             Work::Assemble { recording, segments } => {
+                let intact: Vec<Segment> =
+                    segments.iter().map(|segment| segment.intact_part(spool)).collect::<io::Result<_>>()?;
                 let scratch = self.settings.scratch.as_deref();
-                Assembly { store, spool, scratch, name: recording }.run(segments)?;
-                for segment in segments {
+                Assembly { store, spool, scratch, name: recording }.run(&intact)?;
+                let mut torn_frames = 0;
+                for (segment, intact) in segments.iter().zip(&intact) {
                     segment.remove(spool);
+                    torn_frames += segment.frames - intact.frames;
                 }
-                Ok(Outcome::default())
+                Ok(Outcome { torn_frames, ..Outcome::default() })
             }
             Work::Probe(steps) => probe::run(store, self.settings.node, *steps),
         }
@@ -273,14 +278,19 @@ impl Recordings {
                 return;
             }
         };
-        let mut queues = lock(&self.queues);
-        let Err(error) = result else {
-            queues.backlog.succeeded(lane, &recording);
-            return self.writer_ready.notify_one();
+        let error = match result {
+            Ok(Outcome { torn_frames, .. }) => {
+                lock(&self.queues).backlog.succeeded(lane, &recording, torn_frames > 0);
+                lock(&self.inputs).lost_frames += torn_frames;
+                return self.writer_ready.notify_one();
+            }
+            Err(error) => error,
         };
+        let mut queues = lock(&self.queues);
         let failures = queues.backlog.failed(now, lane, &recording);
-        // Another node that has just written the file is deleting the parts.
-        if lane == Lane::Files && error.kind() == io::ErrorKind::NotFound && failures == 1 {
+        // Another node has just written the file, and is deleting the parts.
+        let is_race = matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists);
+        if lane == Lane::Files && is_race && failures == 1 {
             return;
         }
         queues.failed_uploads += 1;

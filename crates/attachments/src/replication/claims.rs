@@ -51,6 +51,13 @@ impl Claims {
         }
     }
 
+    /// A node is at work on this recording, so the wait begins again.
+    pub fn extend(&mut self, now: Instant, recording: &str) {
+        if let Some(claim) = self.all.get_mut(recording) {
+            claim.deadline = now + WAIT_MAX;
+        }
+    }
+
     /// Sends a claim, also to the nodes that have granted it: one of them may have taken over audio since.
     pub fn send(&self, now: Instant, peers: &mut Peers, backlog: &Backlog, recording: &str) {
         let Some(claim) = self.all.get(recording) else { return };

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use machine::Instant;
 
+use crate::frame_set::FrameSet;
 use crate::spool::{Owner, Recovered, Segment};
 
 /// The copies, by recording and owner.
@@ -21,11 +22,12 @@ pub(super) struct Copies {
 #[derive(Default)]
 struct SecondCopy {
     segments: Vec<Segment>,
-
     /// `None` from a restart to the first tick.
     renewed_at: Option<Instant>,
-    /// Since when the owner asks this node to upload it.
-    handed_over_at: Option<Instant>,
+    /// Whether its owner is known to have the audio too.
+    has_owner: bool,
+    /// Since when this node is to upload it: its owner is gone, or has handed it over.
+    due_since: Option<Instant>,
 }
 
 impl Copies {
@@ -40,14 +42,37 @@ impl Copies {
         self.bytes
     }
 
-    /// Notes that the owner still needs its copy.
-    pub fn renew(&mut self, now: Instant, owner: Owner, recording: &str, hands_over: bool) {
-        let Some(copy) = self.all.get_mut(&(recording.to_owned(), owner)) else { return };
+    /// Notes that the owner has these frames, and still needs its copy. That includes what the node's earlier processes have sent.
+    pub fn renew(
+        &mut self,
+        now: Instant,
+        owner: Owner,
+        recording: &str,
+        frames: &FrameSet,
+        hands_over: bool,
+    ) {
+        let mut inherited = Vec::new();
+        for ((_, earlier), copy) in self.all.range_mut(of(recording)) {
+            if earlier.node == owner.node && *earlier != owner {
+                inherited.extend(copy.segments.extract_if(.., |segment| frames.contains(&segment.range())));
+            }
+        }
+        let key = (recording.to_owned(), owner);
+        if inherited.is_empty() && !self.all.contains_key(&key) {
+            return;
+        }
+        let copy = self.all.entry(key).or_default();
+        for mut segment in inherited {
+            // Its file has the name of the earlier process.
+            segment.is_sealed = true;
+            copy.segments.insert(0, segment);
+        }
         copy.renewed_at = Some(now);
+        copy.has_owner = true;
         if hands_over {
-            copy.handed_over_at.get_or_insert(now);
+            copy.due_since.get_or_insert(now);
         } else {
-            copy.handed_over_at = None;
+            copy.due_since = None;
         }
     }
 
@@ -59,6 +84,7 @@ impl Copies {
     pub fn begin_append(&mut self, now: Instant, owner: Owner, recording: &str, offset: u64) -> Segment {
         let copy = self.all.entry((recording.to_owned(), owner)).or_default();
         copy.renewed_at = Some(now);
+        copy.has_owner = true;
         if let Some(last) = copy.segments.pop_if(|last| last.continues_at(offset)) {
             self.bytes -= last.bytes();
             return last;
@@ -79,22 +105,20 @@ impl Copies {
 
     pub fn release(&mut self, owner: Owner, recording: &str) {
         if let Some(copy) = self.all.remove(&(recording.to_owned(), owner)) {
-            self.discard(copy);
+            self.bytes -= copy.bytes();
+            self.obsolete.extend(copy.segments);
         }
     }
 
-    /// Deletes copies until they have at most this size. Their owners still have the audio.
+    /// Deletes copies until they have at most this size, but only those whose owners have the audio too.
     pub fn shrink_to(&mut self, bytes: u64) {
+        let mut evictable = self.all.extract_if(.., |_, copy| copy.has_owner);
         while self.bytes > bytes
-            && let Some((_, copy)) = self.all.pop_last()
+            && let Some((_, copy)) = evictable.next()
         {
-            self.discard(copy);
+            self.bytes -= copy.bytes();
+            self.obsolete.extend(copy.segments);
         }
-    }
-
-    fn discard(&mut self, copy: SecondCopy) {
-        self.bytes -= copy.segments.iter().map(Segment::bytes).sum::<u64>();
-        self.obsolete.extend(copy.segments);
     }
 
     pub fn take_obsolete(&mut self) -> Vec<Segment> {
@@ -119,9 +143,15 @@ impl Copies {
             .any(|((_, owner), copy)| *owner != excepted && !copy.segments.is_empty())
     }
 
-    /// Whether an owner waits for this node to upload its audio.
-    pub fn has_handover(&self) -> bool {
-        self.all.values().any(|copy| copy.handed_over_at.is_some() && !copy.segments.is_empty())
+    /// Whether a copy waits for this node to upload it.
+    pub fn has_due(&self) -> bool {
+        self.all.values().any(|copy| copy.due_since.is_some() && !copy.segments.is_empty())
+    }
+
+    /// The number of copies whose owner is gone.
+    pub fn orphans(&self) -> u64 {
+        let is_orphan = |copy: &&SecondCopy| !copy.has_owner && copy.due_since.is_some();
+        self.all.values().filter(is_orphan).count() as u64
     }
 
     /// Takes all segments of a recording.
@@ -132,25 +162,40 @@ impl Copies {
         segments
     }
 
-    /// Takes the copies that this node must upload: those that their owner does not renew, and those that it has handed over
-    /// before this node's storage was seen to work at `store_worked_at`.
+    /// Takes the copies that are due, once the storage has been seen to work, which was last at `store_worked_at`.
+    ///
+    /// Those whose owner is gone are taken at once if they fit into `spare_bytes`, so that they get a second copy again. In a
+    /// fuller spool they wait, since a restart of their owner would otherwise double the space that can't be freed.
     pub fn take_due(
         &mut self,
         now: Instant,
         store_worked_at: Option<Instant>,
+        mut spare_bytes: u64,
     ) -> Vec<(String, Vec<Segment>)> {
         let mut due = Vec::new();
         self.all.retain(|(recording, _), copy| {
             let has_expired = now.since(*copy.renewed_at.get_or_insert(now)) >= LEASE;
-            let is_handed_over =
-                copy.handed_over_at.zip(store_worked_at).is_some_and(|(at, worked)| worked >= at);
-            if (has_expired || is_handed_over) && !copy.segments.is_empty() {
-                self.bytes -= copy.segments.iter().map(Segment::bytes).sum::<u64>();
+            if has_expired {
+                copy.has_owner = false;
+                copy.due_since.get_or_insert(now);
+            }
+            let can_upload =
+                copy.due_since.zip(store_worked_at).is_some_and(|(since, worked)| worked >= since);
+            let bytes = copy.bytes();
+            if !copy.segments.is_empty() && (can_upload || has_expired && bytes <= spare_bytes) {
+                self.bytes -= bytes;
+                spare_bytes = spare_bytes.saturating_sub(bytes);
                 due.push((recording.clone(), std::mem::take(&mut copy.segments)));
             }
-            !has_expired
+            !has_expired || !copy.segments.is_empty()
         });
         due
+    }
+}
+
+impl SecondCopy {
+    fn bytes(&self) -> u64 {
+        self.segments.iter().map(Segment::bytes).sum()
     }
 }
 
@@ -160,5 +205,5 @@ fn of(recording: &str) -> Range<(String, Owner)> {
         ..(recording.to_owned(), Owner { node: u64::MAX, boot: 0 })
 }
 
-/// An owner renews its copies every second. Taking one too early costs only requests to the storage.
+/// An owner renews its copies every second. Taking one too early loses nothing: the audio is uploaded twice.
 const LEASE: Duration = Duration::from_secs(4);

@@ -17,6 +17,7 @@ use std::time::Duration;
 use machine::Instant;
 use machine::museum::planted;
 
+use crate::audio::FRAMES_MAX;
 use crate::backlog::Backlog;
 use crate::frame_set::FrameSet;
 use crate::probe::Prober;
@@ -143,10 +144,13 @@ impl Replication {
     /// Handles a message of a node.
     pub fn handle(&mut self, now: Instant, backlog: &mut Backlog, from: Owner, recording: &str, body: Body) {
         match body {
-            Body::Renew { frames, hands_over } => {
-                self.copies.renew(now, from, recording, hands_over);
+            Body::Renew { frames, position, hands_over } => {
+                let mut spooled = FrameSet::default();
+                spooled.extend(frames);
+                self.copies.renew(now, from, recording, &spooled, hands_over);
                 let held = self.held_frames(backlog, from, recording);
-                if let Some(position) = frames.iter().find_map(|range| held.first_missing(range)) {
+                let missing = spooled.ranges().iter().find_map(|range| held.first_missing(range));
+                if let Some(position) = missing.filter(|frame| *frame < position) {
                     self.peers.send(from.node, recording, Body::Rewind { position });
                 }
             }
@@ -156,9 +160,13 @@ impl Replication {
             Body::Claim { round, has_audio } => {
                 match self.judge_claim(now, backlog, from, recording, has_audio) {
                     Response::Refuse => {}
+                    Response::Busy => self.peers.send(from.node, recording, Body::Busy),
                     Response::StoreParts => {
                         self.withdraw_claim(backlog, recording);
                         backlog.require_parts(recording);
+                        if !backlog.has_failed(recording) {
+                            self.peers.send(from.node, recording, Body::Busy);
+                        }
                     }
                     Response::Grant => {
                         self.withdraw_claim(backlog, recording);
@@ -170,8 +178,9 @@ impl Replication {
                 self.claims.granted(from.node, recording, round);
                 self.finish_claim(now, backlog, recording);
             }
+            Body::Busy => self.claims.extend(now, recording),
             Body::AskEnd => {
-                let end = self.end(backlog, recording);
+                let end = self.end(backlog, recording).min(FRAMES_MAX);
                 if end > 0 {
                     self.peers.send(from.node, recording, Body::End { end });
                 }
@@ -200,6 +209,9 @@ impl Replication {
         if has_audio && claimant_has_audio && is_lower && !is_writing && !self.is_store_failing {
             return Response::StoreParts;
         }
+        if !self.is_store_failing && (is_writing || has_audio && !backlog.has_failed(recording)) {
+            return Response::Busy;
+        }
         if backlog.is_open(recording) || self.copies.has_audio_except_of(claimant, recording) {
             return Response::Refuse;
         }
@@ -208,7 +220,7 @@ impl Replication {
             !has_audio || self.sender.is_copied(now, &self.peers, backlog, recording)
         } else {
             let comes_first = self.claims.is_pending(recording) && !claimant_has_audio && !is_lower;
-            !has_audio && !is_writing && !comes_first
+            !has_audio && !comes_first
         };
         if may_grant { Response::Grant } else { Response::Refuse }
     }
@@ -229,15 +241,17 @@ impl Replication {
     pub fn tick(&mut self, now: Instant, members: &[u64], backlog: &mut Backlog, prober: &mut Prober) {
         self.peers.set_members(now, members);
         self.is_store_failing = prober.failure().is_some();
-        for (recording, segments) in self.copies.take_due(now, prober.worked_at(now)) {
+        let spare_bytes = (backlog.capacity() / 4).saturating_sub(backlog.used());
+        for (recording, segments) in self.copies.take_due(now, prober.worked_at(now), spare_bytes) {
             let offset = segments.iter().map(|segment| segment.offset).min().unwrap_or(0);
             backlog.take_over(&recording, segments);
             self.sender.appended(&recording, offset);
         }
-        if self.copies.has_handover() {
+        if self.copies.has_due() {
             prober.request_probe();
         }
-        self.single_copies = self.sender.tick(now, &mut self.peers, backlog, self.is_store_failing);
+        self.single_copies =
+            self.sender.tick(now, &mut self.peers, backlog, self.is_store_failing) + self.copies.orphans();
         for recording in self.claims.recordings() {
             self.finish_claim(now, backlog, &recording);
             self.claims.send(now, &mut self.peers, backlog, &recording);
@@ -257,7 +271,7 @@ impl Replication {
                 self.peers.send(owner, &upload.recording, Body::Stored { frames, has_file: upload.has_file });
             }
             if !backlog.needs_copy(&upload.recording) {
-                self.sender.release(&mut self.peers, &upload.recording);
+                self.sender.release(&mut self.peers, backlog, &upload.recording);
             }
         }
         self.sender.poll_transmits(now, &mut self.peers, backlog)
@@ -296,6 +310,8 @@ enum Response {
     Grant,
     /// It stores its audio as parts, and can grant the claim afterwards.
     StoreParts,
+    /// It is at work, and the claimant should go on waiting.
+    Busy,
     Refuse,
 }
 

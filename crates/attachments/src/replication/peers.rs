@@ -112,6 +112,12 @@ impl Peers {
             });
             if is_header_due || !peer.outbox.is_empty() {
                 peer.last_sent = Some((now, header));
+                while peer.outbox.len() > MESSAGES_MAX {
+                    frames.push((
+                        *node,
+                        Frame { header, messages: peer.outbox.drain(..MESSAGES_MAX).collect() },
+                    ));
+                }
                 frames.push((*node, Frame { header, messages: std::mem::take(&mut peer.outbox) }));
             }
         }
@@ -124,3 +130,5 @@ pub(super) const HEARTBEAT: Duration = Duration::from_millis(750);
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Less audio than this is acknowledged by the next heartbeat.
 const UNACKNOWLEDGED_MAX: u64 = 256 << 10;
+/// Keeps the renewals of a large backlog below the length that a frame may have.
+const MESSAGES_MAX: usize = 4_096;

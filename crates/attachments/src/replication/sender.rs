@@ -7,7 +7,7 @@ use machine::Instant;
 
 use super::peers::{HEARTBEAT, Peers};
 use super::wire::Body;
-use crate::audio::FRAME_BYTES;
+use crate::audio::{FRAME_BYTES, FRAMES_MAX};
 use crate::backlog::Backlog;
 use crate::frame_set::FrameSet;
 use crate::spool::Segment;
@@ -31,14 +31,13 @@ struct Stream {
     former: BTreeSet<u64>,
     /// The audio before this frame has been sent.
     position: u64,
-    renewed_at: Instant,
+    renewed_at: Option<Instant>,
 }
 
 /// Audio that is to be read from the spool and sent.
 pub(crate) struct Transmit {
     pub to: u64,
     pub recording: String,
-
     pub frames: Range<u64>,
     pub segment: Segment,
 }
@@ -60,18 +59,23 @@ impl Sender {
         }
     }
 
-    /// The spool has no more audio of a recording, and will get none.
-    pub fn release(&mut self, peers: &mut Peers, recording: &str) {
-        let Some(stream) = self.streams.remove(recording) else { return };
-        for node in stream.second.into_iter().chain(stream.former) {
-            peers.send(node, recording, Body::Release);
+    /// The spool has no more audio of a recording, and will get none. If it was torn, the copy is left to expire, so that the
+    /// second node adds what is missing.
+    pub fn release(&mut self, peers: &mut Peers, backlog: &mut Backlog, recording: &str) {
+        let is_torn = backlog.take_torn(recording);
+        if let Some(stream) = self.streams.remove(recording)
+            && !is_torn
+        {
+            for node in stream.second.into_iter().chain(stream.former) {
+                peers.send(node, recording, Body::Release);
+            }
         }
     }
 
     /// Whether a reachable node has been sent all audio of a recording.
     pub fn is_copied(&self, now: Instant, peers: &Peers, backlog: &Backlog, recording: &str) -> bool {
         self.streams.get(recording).is_some_and(|stream| {
-            stream.has_second(now, peers) && stream.unsent_frames(backlog, recording) == 0
+            stream.is_second_reachable(now, peers) && stream.unsent_frames(backlog, recording) == 0
         })
     }
 
@@ -87,7 +91,7 @@ impl Sender {
         let finished: Vec<String> =
             self.streams.keys().filter(|recording| !backlog.needs_copy(recording)).cloned().collect();
         for recording in finished {
-            self.release(peers, &recording);
+            self.release(peers, backlog, &recording);
         }
         for recording in backlog.spooled_recordings() {
             if !self.streams.contains_key(recording) {
@@ -97,27 +101,23 @@ impl Sender {
 
         let mut single_copies = 0;
         for (recording, stream) in &mut self.streams {
-            if !stream.has_second(now, peers) {
+            if !stream.is_second_reachable(now, peers) {
                 stream.choose_second(now, peers);
             }
             let unsent = stream.unsent_frames(backlog, recording);
             if unsent > 0 {
                 self.behind.insert(recording.clone());
-            } else {
+            } else if stream.is_second_reachable(now, peers) {
                 stream.release_former(now, peers, recording);
             }
             let is_lagging = unsent > LAG_FRAMES_MAX;
             backlog.set_lagging(recording, is_lagging);
-            if is_lagging || !stream.has_second(now, peers) && backlog.has_audio(recording) {
+            if is_lagging || !stream.is_second_reachable(now, peers) && backlog.has_audio(recording) {
                 single_copies += 1;
             }
-            if let Some(second) = stream.second
-                && now.since(stream.renewed_at) >= HEARTBEAT
-            {
-                stream.renewed_at = now;
-                let hands_over = is_store_failing && backlog.has_call_ended(recording);
-                let frames = stream.sent_frames(backlog, recording).ranges().to_vec();
-                peers.send(second, recording, Body::Renew { frames, hands_over });
+            if stream.renewed_at.is_none_or(|at| now.since(at) >= HEARTBEAT) {
+                stream.renewed_at = Some(now);
+                stream.renew(peers, backlog, recording, is_store_failing);
             }
         }
         single_copies
@@ -169,7 +169,6 @@ impl Sender {
         let transmit = Transmit {
             to,
             recording: recording.to_owned(),
-
             frames: start..segment.end().min(start + CHUNK_FRAMES_MAX),
             segment: segment.clone(),
         };
@@ -191,7 +190,7 @@ enum Next {
 }
 
 impl Stream {
-    fn has_second(&self, now: Instant, peers: &Peers) -> bool {
+    fn is_second_reachable(&self, now: Instant, peers: &Peers) -> bool {
         self.second.is_some_and(|node| peers.is_reachable(now, node))
     }
 
@@ -204,6 +203,8 @@ impl Stream {
         self.former.extend(self.second.replace(node));
         self.former.remove(&node);
         self.position = 0;
+        // A renewal before the audio lets the node reuse what it has from an earlier process.
+        self.renewed_at = None;
         Some(node)
     }
 
@@ -215,22 +216,26 @@ impl Stream {
     }
 
     fn next_segment<'a>(&self, backlog: &'a Backlog, recording: &str) -> Option<&'a Segment> {
-        let unsent =
-            backlog.segments(recording).filter(|segment| segment.frames > 0 && segment.end() > self.position);
+        let unsent = copied_segments(backlog, recording).filter(|segment| segment.end() > self.position);
         unsent.min_by_key(|segment| segment.offset)
     }
 
-    fn sent_frames(&self, backlog: &Backlog, recording: &str) -> FrameSet {
-        let mut frames = FrameSet::default();
-        frames.extend(
-            backlog.segments(recording).map(|segment| segment.offset..segment.end().min(self.position)),
-        );
-        frames
+    fn renew(&self, peers: &mut Peers, backlog: &Backlog, recording: &str, is_store_failing: bool) {
+        let mut spooled = FrameSet::default();
+        spooled.extend(copied_segments(backlog, recording).map(Segment::range));
+        if let Some(second) = self.second {
+            let hands_over = is_store_failing && backlog.has_call_ended(recording);
+            let frames = spooled.ranges().to_vec();
+            peers.send(second, recording, Body::Renew { frames, position: self.position, hands_over });
+        }
+        for node in &self.former {
+            peers.send(*node, recording, Body::Renew { frames: Vec::new(), position: 0, hands_over: false });
+        }
     }
 
     fn unsent_frames(&self, backlog: &Backlog, recording: &str) -> u64 {
         let unsent = |segment: &Segment| segment.end().saturating_sub(segment.offset.max(self.position));
-        backlog.segments(recording).map(unsent).sum()
+        copied_segments(backlog, recording).map(unsent).sum()
     }
 }
 
@@ -238,6 +243,11 @@ impl Transmit {
     pub const fn bytes(&self) -> u64 {
         (self.frames.end - self.frames.start) * FRAME_BYTES
     }
+}
+
+/// The segments of a recording, without those that are empty or beyond the length that a file can have.
+fn copied_segments<'a>(backlog: &'a Backlog, recording: &str) -> impl Iterator<Item = &'a Segment> + use<'a> {
+    backlog.segments(recording).filter(|segment| segment.frames > 0 && segment.end() <= FRAMES_MAX)
 }
 
 /// The audio in flight to one node. It is a quarter of the link's send window, so Raft never waits for it.

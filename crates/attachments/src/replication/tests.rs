@@ -22,6 +22,8 @@ struct Cluster {
     isolated: BTreeSet<u64>,
     /// The jobs that have begun, each with its node.
     jobs: Vec<(u64, Job)>,
+    /// Whether the jobs that write files make no progress.
+    holds_files: bool,
     /// Delays jobs, and loses a frame in ten.
     chance: Option<Rng>,
     /// The names that have been written, each with its node.
@@ -38,6 +40,7 @@ impl Cluster {
             has_call_ended: false,
             isolated: BTreeSet::new(),
             jobs: Vec::new(),
+            holds_files: false,
             chance: None,
             written: Vec::new(),
         };
@@ -139,7 +142,8 @@ impl Cluster {
         assert!(writers <= 1 || !self.isolated.is_empty(), "two nodes write the file: {:?}", self.jobs);
 
         for (id, job) in std::mem::take(&mut self.jobs) {
-            if self.chance.as_mut().is_some_and(|chance| chance.below(4) > 0) {
+            let is_held = self.holds_files && matches!(job.0, Work::Assemble { .. });
+            if is_held || self.chance.as_mut().is_some_and(|chance| chance.below(4) > 0) {
                 self.jobs.push((id, job));
                 continue;
             }
@@ -350,6 +354,76 @@ fn copies_give_way_to_a_nodes_own_audio() {
     cluster.run_for(3);
     assert!(cluster.nodes[&2].recordings.status().lost.is_zero());
     assert_eq!(cluster.copies(), [0, 0, 26]);
+}
+
+#[test]
+fn the_only_copy_of_a_dead_nodes_audio_is_not_evicted_after_a_restart() {
+    let mut cluster = Cluster::with_spools([1_000, 16, 1_000]);
+    cluster.kill(3);
+    cluster.set_failing(true);
+    let call = cluster.nodes[&1].open(NAME, 0);
+    cluster.record(&*call, 0..6);
+    cluster.destroy(1);
+    let own = cluster.nodes[&2].open("2026-03-01/shop/00000000000000b2.wav", 0);
+    cluster.record(&*own, 0..9);
+    cluster.run_for(5);
+    assert_eq!(cluster.nodes[&2].recordings.status().single_copies, 2);
+    cluster.kill(2);
+    cluster.start(2, 16);
+    cluster.has_call_ended = true;
+    cluster.run_for(15);
+    assert_eq!(cluster.file(), counted(0..6));
+}
+
+#[test]
+fn an_owners_restart_during_an_outage_leaves_its_copy_a_copy() {
+    let mut cluster = Cluster::with_spools([1_000, 20, 1_000]);
+    cluster.set_failing(true);
+    let call = cluster.nodes[&1].open(NAME, 0);
+    cluster.record(&*call, 0..10);
+    cluster.hang_up(call);
+    cluster.kill(1);
+    cluster.run_for(20);
+    cluster.start(1, 1_000);
+    cluster.set_failing(true);
+    cluster.run_for(10);
+    assert_eq!(cluster.copies(), [0, 10, 0]);
+    assert_eq!(cluster.nodes[&2].recordings.status().spool_bytes, 0);
+    cluster.set_failing(false);
+    cluster.run_for(10);
+    assert_eq!((cluster.file(), cluster.writers()), (counted(0..10), vec![1]));
+    cluster.assert_spools_are_empty();
+}
+
+#[test]
+fn the_second_node_restores_what_a_torn_spool_lacks() {
+    let mut cluster = Cluster::new();
+    let call = cluster.nodes[&1].open(NAME, 0);
+    cluster.record(&*call, 0..5);
+    let segment = fs::OpenOptions::new().write(true).open(&cluster.nodes[&1].segments()[0]).unwrap();
+    segment.set_len(2 * PART * 4).unwrap();
+    cluster.hang_up(call);
+    cluster.run_for(10);
+    assert_eq!(cluster.file(), counted(0..5));
+    assert_eq!(cluster.nodes[&1].recordings.status().lost.as_millis(), 1_200);
+    cluster.assert_spools_are_empty();
+}
+
+#[test]
+fn a_claim_waits_for_as_long_as_another_node_is_writing_the_file() {
+    let mut cluster = Cluster::new();
+    let call = cluster.nodes[&1].open(NAME, 0);
+    cluster.record(&*call, 0..2);
+    drop(call);
+    cluster.run_for(3);
+    let call = cluster.nodes[&2].open(NAME, 2);
+    cluster.record(&*call, 2..4);
+    cluster.holds_files = true;
+    cluster.hang_up(call);
+    cluster.run_for(200);
+    cluster.holds_files = false;
+    cluster.run_for(3);
+    assert_eq!(cluster.writers(), [2]);
 }
 
 /// The call moves three times. Each owner drains, dies or is destroyed, while frames are lost and the storage comes and goes.

@@ -38,19 +38,21 @@ pub(crate) struct Message {
 pub(crate) enum Body {
     /// To the second node: audio for its copy.
     Audio(Chunk),
-    /// To the second node: the owner lives, and has sent these frames. If the call is over and the owner can't reach the
-    /// storage, it `hands_over` the upload.
-    Renew { frames: Vec<Range<u64>>, hands_over: bool },
+    /// To the second node: the owner lives and has these frames, of which it has sent those before `position`. If the
+    /// call is over and the owner can't reach the storage, it `hands_over` the upload.
+    Renew { frames: Vec<Range<u64>>, position: u64, hands_over: bool },
     /// To the owner: the copy lacks the frame at `position`.
     Rewind { position: u64 },
     /// To the second node: its copy is not needed.
     Release,
     /// To the owner: the storage has these frames, and perhaps the finished file.
     Stored { frames: Vec<Range<u64>>, has_file: bool },
-    /// To all: the sender wants to write the file. A node that objects does not respond.
+    /// To all: the sender wants to write the file.
     Claim { round: u64, has_audio: bool },
-    /// The response to a claim.
+    /// A response to a claim: the claimant may write.
     Grant { round: u64 },
+    /// A response to a claim: the sender is storing its audio or writing the file. A node that can do neither does not respond.
+    Busy,
     /// To all: the sender continues this recording.
     AskEnd,
     /// The response: the frame after the last one that the sender knows.

@@ -21,14 +21,18 @@ fn a_slow_storage_gets_all_audio() {
 
 #[test]
 fn an_outage_of_three_seconds_loses_no_audio() {
-    let ladder = cluster("recording = { file = 'wav', required = true }");
-    let [caller, agent] = connect(&ladder);
-    ladder.services().set_health(Service::Storage, Health::Failing);
-    assert_two_way_audio(caller, agent);
-    ladder.services().set_health(Service::Storage, Health::Good);
-    caller.receives_nothing(5).hangs_up_on(agent);
-    assert_eq!(events(&ladder, "recording-"), [""; 0], "the storage was not needed meanwhile");
-    ladder.recording(".wav")[0].has(CALLER_HERTZ, 960);
+    // With a second copy, a running call does not use the storage, so nothing is delayed.
+    for (version, expected) in [(15, &["delayed"][..]), (16, &[])] {
+        let ladder = Ladder::with_versions(1, RESOURCES, [version; 3]);
+        ladder.set("trunk desk", "recording = { file = 'wav', required = true }");
+        let [caller, agent] = connect(&ladder);
+        ladder.services().set_health(Service::Storage, Health::Failing);
+        assert_two_way_audio(caller, agent);
+        ladder.services().set_health(Service::Storage, Health::Good);
+        caller.receives_nothing(5).hangs_up_on(agent);
+        assert_eq!(events(&ladder, "recording-"), expected);
+        ladder.recording(".wav")[0].has(CALLER_HERTZ, 960);
+    }
 }
 
 #[test]
