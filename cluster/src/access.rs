@@ -46,6 +46,30 @@ pub struct Token {
     pub ends_at: Option<WallTime>,
 }
 
+/// A permission that no role includes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Right {
+    /// To list, play and download recordings.
+    PlayRecordings,
+    /// To list and delete recordings.
+    DeleteRecordings,
+}
+
+/// A user or a token, by its name and the time of its creation. Another one of the same name does not inherit its rights.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Principal {
+    /// A user.
+    User(String, WallTime),
+    /// A token.
+    Token(Name, WallTime),
+}
+
+impl From<&Token> for Principal {
+    fn from(token: &Token) -> Principal {
+        Principal::Token(token.name.clone(), token.made_at)
+    }
+}
+
 /// An entry of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deed {
@@ -83,7 +107,7 @@ impl Deed {
     }
 }
 
-/// A change to the API tokens, or new audit log entries.
+/// A change to the API tokens or to rights, or new audit log entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessOrder {
     /// Adds a token.
@@ -92,6 +116,8 @@ pub enum AccessOrder {
     Withdraw(Name),
     /// Appends entries to the audit log.
     Note(Vec<Deed>),
+    /// Grants a right to a user or token, or withdraws it. Since version 16.
+    SetRight(Principal, Right, bool),
 }
 
 /// A conditional change of resources: it applies only if their version is still the one that the client read.

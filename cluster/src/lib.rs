@@ -46,7 +46,7 @@ mod unpriced;
 mod user;
 mod v2;
 
-pub use access::{AccessOrder, Deed, Edit, Role, Token};
+pub use access::{AccessOrder, Deed, Edit, Principal, Right, Role, Token};
 pub use balance::{Balance, BalanceOrder, Payment};
 pub use billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, Journal, TenantAlert};
 pub use billing_watch::BillingWatch;

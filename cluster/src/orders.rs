@@ -111,6 +111,16 @@ impl Cluster {
         self.order_access(AccessOrder::Withdraw(token)).await
     }
 
+    /// Grants a right, or withdraws it. `None` if this process was fenced off meanwhile.
+    pub async fn set_right(
+        &self,
+        principal: crate::Principal,
+        right: crate::Right,
+        is_granted: bool,
+    ) -> Option<Result<(), Refused>> {
+        self.order_access(AccessOrder::SetRight(principal, right, is_granted)).await
+    }
+
     /// Changes users or sessions. `None` if this process was fenced off meanwhile.
     pub async fn order_users(&self, order: crate::UserOrder) -> Option<Result<(), Refused>> {
         match self.proposer().ask(Command::User(Box::new(order))).await? {

@@ -6,7 +6,7 @@ use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use trunk::Name;
 
-use crate::access::Role;
+use crate::access::{Principal, Role};
 
 /// A person's account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +21,12 @@ pub struct User {
     pub tenant: Option<Name>,
     /// When it was created.
     pub made_at: WallTime,
+}
+
+impl From<&User> for Principal {
+    fn from(user: &User) -> Principal {
+        Principal::User(user.name.clone(), user.made_at)
+    }
 }
 
 /// A password's hash as a PHC string. It is never printed.

@@ -40,6 +40,10 @@ impl Access {
         self.tokens.values()
     }
 
+    pub(super) fn token(&self, name: &Name) -> Option<&Token> {
+        self.tokens.get(name)
+    }
+
     /// The last changes, each with its number, the oldest first.
     pub(super) fn deeds(&self) -> impl DoubleEndedIterator<Item = (u64, &Arc<Deed>)> {
         let first = self.oldest();
@@ -78,6 +82,8 @@ impl Access {
                 self.digest = self.digest.wrapping_sub(of_token(&token));
             }
             AccessOrder::Note(deeds) => deeds.iter().for_each(|deed| self.note(deed)),
+            // Rights have a table of their own.
+            AccessOrder::SetRight(..) => {}
         }
         Ok(())
     }

@@ -17,9 +17,10 @@ use super::step::Step;
 use super::third_release;
 use super::windows::AllWindows;
 use super::{CalendarReport, Delta, State};
-use crate::access::Edit;
+use crate::access::{AccessOrder, Edit};
 use crate::balance::BalanceOrder;
 use crate::command::{Batch, Command, Outcome, Refused, Stamped, Verdict};
+use crate::user::UserOrder;
 use crate::v2::{self, Frozen as _};
 
 impl State {
@@ -93,7 +94,7 @@ impl State {
                 outcome(self.sinks.note(batch.node, is_its, self.made_for(&report.sink), report))
             }
             Command::Balance(order) => outcome(self.order_balance(order)),
-            Command::Access(order) => outcome(self.access.order(order, &self.resources)),
+            Command::Access(order) => outcome(self.order_access(order)),
             Command::Edit(edit) => self.edit(batch, edit, deltas),
             Command::Certificate(note) => outcome(self.certificate.note(note)),
             Command::NodePlacement(seat) => outcome(self.seat(batch.node, seat.clone())),
@@ -112,12 +113,31 @@ impl State {
                 Bookkeeper::of(self).order_billing(order);
                 Outcome::Done
             }
-            Command::User(order) => outcome(self.users.order(order, &self.resources)),
+            Command::User(order) => outcome(self.order_users(order)),
             Command::Connections(update) => outcome(self.update_connections(batch.node, update)),
             Command::Calendar(report) => outcome(self.set_calendar(report)),
             Command::Orders(_) => Outcome::Refused(Refused::Stale),
             Command::Blocklist(change) => outcome(self.change_blocklist(change, deltas)),
         }
+    }
+
+    fn order_access(&mut self, order: &AccessOrder) -> Result<(), Refused> {
+        if let AccessOrder::SetRight(principal, right, is_granted) = order {
+            return self.rights.set((principal.clone(), *right), *is_granted, &self.access, &self.users);
+        }
+        self.access.order(order, &self.resources)?;
+        if matches!(order, AccessOrder::Withdraw(_)) {
+            self.rights.follow(&self.access, &self.users);
+        }
+        Ok(())
+    }
+
+    fn order_users(&mut self, order: &UserOrder) -> Result<(), Refused> {
+        self.users.order(order, &self.resources)?;
+        if matches!(order, UserOrder::Delete(_)) {
+            self.rights.follow(&self.access, &self.users);
+        }
+        Ok(())
     }
 
     /// Counts a call in the windows of these trunks.
@@ -368,6 +388,7 @@ impl State {
                 self.access.follow(&self.resources);
                 self.prompts.follow(&self.resources);
                 self.users.follow(&self.resources);
+                self.rights.follow(&self.access, &self.users);
             }
             Escrow { state: self, deltas }.follow();
             let mut mixer = Mixer::new(b'r');

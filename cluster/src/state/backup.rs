@@ -17,7 +17,7 @@ use super::roster::Roster;
 use super::stage::Item;
 use super::windows::{AllWindows, Windows};
 use super::{Delta, SnapshotError, State, Version};
-use crate::access::{AccessOrder, Token};
+use crate::access::{AccessOrder, Principal, Right, Token};
 use crate::balance::Balance;
 use crate::billing::Journal;
 use crate::command::Refused;
@@ -36,6 +36,7 @@ pub struct Restore {
     balances: Vec<(Name, Balance)>,
     tokens: Vec<Token>,
     users: Vec<User>,
+    rights: Vec<(Principal, Right)>,
     journals: Vec<(Name, Arc<Journal>)>,
     prompts: Prompts,
     domain: Option<String>,
@@ -62,6 +63,7 @@ pub(crate) enum Kept {
     User(Box<User>),
     /// Since version 16.
     GatewayWindows(Name, Box<Windows>),
+    Right(Principal, Right),
 }
 
 impl Restore {
@@ -118,6 +120,7 @@ impl Restore {
             balances,
             tokens,
             users,
+            rights: state.rights.into_rows().collect(),
             journals,
             prompts: state.prompts,
             domain,
@@ -128,6 +131,9 @@ impl Restore {
     pub(crate) fn into_items(mut self, version: Version) -> Box<dyn Iterator<Item = Item> + Send> {
         if !version.counts_gateway_calls() {
             self.gateway_windows.clear();
+        }
+        if !version.has_rights() {
+            self.rights.clear();
         }
         let blocked = self.resources.blocklists.beyond(Default::default()).map(Row::Blocklist);
         let resources = Kind::ALL.iter().flat_map(move |kind| self.resources.clone().each(*kind, ""));
@@ -146,7 +152,8 @@ impl Restore {
             .chain(self.balances.into_iter().map(|(tenant, it)| Kept::Balance(tenant, Box::new(it))))
             .chain(self.journals.into_iter().map(|(tenant, it)| Kept::Journal(tenant, it)))
             .chain(self.users.into_iter().map(Box::new).map(Kept::User))
-            .chain(self.tokens.into_iter().map(Box::new).map(Kept::Token));
+            .chain(self.tokens.into_iter().map(Box::new).map(Kept::Token))
+            .chain(self.rights.into_iter().map(|(principal, right)| Kept::Right(principal, right)));
         Box::new(rows.chain(kept.map(Item::Kept)))
     }
 
@@ -200,6 +207,7 @@ impl State {
             access: self.access.at_rest(),
             billing: self.billing.at_rest(),
             users: self.users.at_rest(),
+            rights: self.rights.clone(),
             prompts: self.prompts.clone(),
             apply_version: self.apply_version,
             ..State::default()
@@ -249,6 +257,9 @@ impl State {
             Kept::Prompt(_) => {}
             Kept::User(user) => {
                 drop(self.users.order(&UserOrder::Create(User::clone(user)), &self.resources))
+            }
+            Kept::Right(principal, right) => {
+                drop(self.rights.set((principal.clone(), *right), true, &self.access, &self.users))
             }
             Kept::Token(token) => {
                 drop(self.access.order(&AccessOrder::Grant(Token::clone(token)), &self.resources))

@@ -32,6 +32,7 @@ mod placement;
 mod prompts;
 mod quality;
 mod queues;
+mod rights;
 mod roster;
 mod shards;
 mod sinks;
@@ -52,7 +53,7 @@ use machine::ClusterTime;
 use record::{CallId, CallRecord, Cdr, Epoch, HomeId, InviteKey, NodeId};
 use trunk::{Name, Resources, Scope, Side};
 
-use crate::access::{Deed, Token};
+use crate::access::{Deed, Principal, Right, Token};
 use crate::balance::Balance;
 use crate::certificate::SharedCertificate;
 use crate::shard::CallSummary;
@@ -109,6 +110,7 @@ pub struct State {
     certificate: certificate::Certificate,
     prompts: Prompts,
     users: Users,
+    rights: rights::Rights,
     stage: Option<Box<stage::Stage>>,
     /// The version of the command semantics. It starts at 0 and rises when every node supports a newer one.
     apply_version: u32,
@@ -384,6 +386,11 @@ impl State {
         self.access.tokens()
     }
 
+    /// Whether a user or token has been granted a right.
+    pub fn has_right(&self, principal: &Principal, right: Right) -> bool {
+        self.rights.contains(principal.clone(), right)
+    }
+
     /// The last changes that were made through the API, each with its number, the oldest first.
     pub fn deeds(&self) -> impl DoubleEndedIterator<Item = (u64, &Arc<Deed>)> {
         self.access.deeds()
@@ -473,6 +480,7 @@ impl State {
             self.certificate.digest(),
             self.prompts.digest(),
             self.users.digest(),
+            self.rights.digest(),
             self.stage_progress().unwrap_or(0),
         ];
         tables.into_iter().fold(0, u64::wrapping_add)

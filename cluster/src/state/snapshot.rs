@@ -106,6 +106,7 @@ enum Section {
     DeletedParties(CallId, Vec<trunk::PartyResource>),
     Calendar(Box<super::Calendar>),
     GatewayWindows(Name, Box<windows::Windows>),
+    Right(crate::Principal, crate::Right),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -181,6 +182,7 @@ impl State {
             .chain(self.billing.into_parts().map(Section::Billing))
             .chain(self.prompts.into_pieces().map(Section::Prompt))
             .chain(self.users.into_rows().map(Section::User))
+            .chain(self.rights.into_rows().map(|(principal, right)| Section::Right(principal, right)))
             .chain(self.emergency_callers.into_rows().map(|(trunk, at)| Section::EmergencyCaller(trunk, at)))
             .chain(self.connections.into_rows().map(|(home, ends)| Section::Connection(home, ends)))
             .chain(
@@ -269,6 +271,7 @@ impl State {
                 Section::DeletedParties(call, parties) => state.deleted_parties.put(call, parties),
                 Section::Calendar(calendar) => state.calendar = *calendar,
                 Section::User(row) => state.users.put(row),
+                Section::Right(principal, right) => state.rights.put((principal, right)),
                 Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
                 Section::Connection(home, ends) => state.connections.insert(home, ends),
                 Section::Access(access) => state.access = *access,

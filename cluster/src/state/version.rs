@@ -129,6 +129,8 @@ gates! {
         avoids_impaired_nodes,
         /// Whether `Command::Calendar` can be proposed.
         keeps_calendar,
+        /// Whether users and tokens can have rights beside their roles.
+        has_rights,
         /// Whether the calls to a gateway are counted in rate windows.
         counts_gateway_calls,
         /// Whether a placed call holds a channel, which passes to a later leg to its own trunk.

@@ -1,6 +1,8 @@
 //! Tokens of the API, the list of changes, and changes of resources that come too late.
 
-use cluster::{AccessOrder, Command, Deed, Edit, Outcome, Refused, Restore, Role, State, Token};
+use cluster::{
+    AccessOrder, Command, Deed, Edit, Outcome, Principal, Refused, Restore, Right, Role, State, Token,
+};
 use machine::WallTime;
 use trunk::{Kind, Resource, Tenant};
 
@@ -94,6 +96,30 @@ fn snapshots_keep_both_and_backups_the_tokens() {
     assert!(copy.is_consistent());
     let backup = Restore::read(&crew.state.backup().flatten().collect::<Vec<u8>>()).unwrap();
     assert_eq!(backup.tokens(), [token("ops", None)]);
+}
+
+#[test]
+fn a_right_is_in_snapshots_and_ends_with_its_token() {
+    let withdraw = Command::Access(Box::new(AccessOrder::Withdraw(name("own"))));
+    let delete_tenant = Command::DeleteResource { kind: Kind::Tenant, name: "house".to_owned() };
+    for end in [withdraw, delete_tenant] {
+        let mut crew = crew();
+        let own = token("own", Some("house"));
+        let principal = Principal::from(&own);
+        let grant = AccessOrder::SetRight(principal.clone(), Right::PlayRecordings, true);
+        assert_eq!(access(&mut crew, grant.clone()), Outcome::Refused(Refused::UnknownToken(name("own"))));
+        access(&mut crew, AccessOrder::Grant(own));
+        let before = crew.state.digest();
+        assert_eq!(access(&mut crew, grant), Outcome::Done);
+        assert_ne!(crew.state.digest(), before);
+
+        let snapshot: Vec<u8> = crew.state.clone().into_snapshot(Vec::new()).flatten().collect();
+        let (_, copy) = State::from_snapshot(&snapshot).unwrap();
+        assert!(copy.has_right(&principal, Right::PlayRecordings));
+        assert!(!copy.has_right(&principal, Right::DeleteRecordings));
+        crew.say(1, end);
+        assert!(!crew.state.has_right(&principal, Right::PlayRecordings));
+    }
 }
 
 #[test]
