@@ -68,7 +68,9 @@ pub(crate) fn needed(method: &Method, path: &str) -> (Role, Reach) {
             "POST",
             "/v1/calls" | "/v1/calls/{id}/play" | "/v1/calls/{id}/digits" | "/v1/calls/{id}/recording" | "/v1/calls/{id}/stream",
         ) => (Role::Operate, Reach::Own),
-        ("GET", "/v1/queues" | "/v1/recordings/{id}") => (Role::Read, Reach::Own),
+        ("GET", "/v1/queues") => (Role::Read, Reach::Own),
+        // These take a right in place of a role.
+        ("GET", "/v1/recordings" | "/v1/recordings/{id}/checksum") | ("GET" | "DELETE", "/v1/recordings/{id}") => (Role::Read, Reach::Own),
         ("GET", "/v1/trunks/{name}/lookup-key" | "/v1/trunks/{name}/stream-key") => (Role::Admin, Reach::Own),
         ("POST", crate::bots::CALL_ROUTE) => (Role::Operate, Reach::Own),
         ("GET", "/v1/prompts" | "/v1/prompts/{name}") | ("PUT", "/v1/session/password") => (Role::Read, Reach::Own),

@@ -51,6 +51,7 @@ mod refusals;
 mod registrations;
 mod reserved;
 mod resources;
+mod rights;
 mod schedules;
 mod server;
 mod sinks;

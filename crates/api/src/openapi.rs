@@ -352,18 +352,34 @@ impl Document {
         self.add("get", "/v1/queues", "list_queues", "the queues that have callers")
             .answers::<crate::queues::QueueList>()
             .done();
-        self.add(
-            "get",
-            "/v1/recordings/{id}",
-            "get_recording",
-            "a call's recording, as WAV or Ogg Opus; takes `Range`",
-        )
-        .query::<crate::recordings::RecordingQuery>()
-        .gives_file("audio/wav")
-        .done();
         let key = "the key that signs a trunk's look-ups";
         self.add("get", "/v1/trunks/{name}/lookup-key", "get_lookup_key", key)
             .answers::<crate::queues::LookupKey>()
+            .done();
+    }
+
+    fn recordings(&mut self) {
+        use crate::recordings::{RecordingChecksum, RecordingList, RecordingListQuery, RecordingQuery};
+        let list = "the files of recordings, newest first; needs `play_recordings` or `delete_recordings`";
+        self.add("get", "/v1/recordings", "list_recordings", list)
+            .query::<RecordingListQuery>()
+            .answers::<RecordingList>()
+            .done();
+        let get = "a call's recording, or a `file` of the list, as WAV or Ogg Opus; takes `Range`; needs `play_recordings`";
+        self.add("get", "/v1/recordings/{id}", "get_recording", get)
+            .query::<RecordingQuery>()
+            .gives_file("audio/wav")
+            .done();
+        let delete = "deletes a call's recording with all its files; needs `delete_recordings`";
+        self.add("delete", "/v1/recordings/{id}", "delete_recording", delete)
+            .query::<RecordingQuery>()
+            .answers::<RecordingList>()
+            .done();
+        let verify =
+            "calculates a file's SHA-256, and compares it with the stored one; needs `play_recordings`";
+        self.add("get", "/v1/recordings/{id}/checksum", "verify_recording", verify)
+            .query::<RecordingQuery>()
+            .answers::<RecordingChecksum>()
             .done();
     }
 
@@ -380,6 +396,7 @@ impl Document {
 
     fn calls(&mut self) {
         self.contact_centres();
+        self.recordings();
         self.bots();
         self.add("get", "/v1/calls", "list_calls", "the live calls of the whole cluster")
             .query::<live::CallQuery>()
@@ -477,6 +494,10 @@ impl Document {
             .answers::<tokens::MadeToken>()
             .done();
         self.add("get", "/v1/tokens/{name}", "get_token", "one token").answers::<tokens::TokenRow>().done();
+        self.add("patch", "/v1/tokens/{name}", "change_token", "sets a token's rights")
+            .body::<tokens::TokenChange>()
+            .answers::<tokens::TokenRow>()
+            .done();
         self.add("delete", "/v1/tokens/{name}", "revoke_token", "lets a token count no more")
             .answers::<tokens::TokenRow>()
             .done();
@@ -516,7 +537,7 @@ impl Document {
             .answers::<users::UserRow>()
             .done();
         self.add("get", one, "get_user", "one user").answers::<users::UserRow>().done();
-        self.add("patch", one, "change_user", "sets a user's role or password")
+        self.add("patch", one, "change_user", "sets a user's role, rights or password")
             .body::<users::UserChange>()
             .answers::<users::UserRow>()
             .done();

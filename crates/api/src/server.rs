@@ -248,7 +248,7 @@ pub(crate) fn app(node: NodeHandle, rule: Arc<Guard>, budget: uploads::Budget) -
         .route("/v1/refused", get(refusals::list))
         .route("/v1/refused/{source}", get(refusals::by_source))
         .route("/v1/tokens", get(tokens::list).post(tokens::create))
-        .route("/v1/tokens/{name}", get(tokens::by_name).delete(tokens::withdraw))
+        .route("/v1/tokens/{name}", get(tokens::by_name).patch(tokens::change).delete(tokens::withdraw))
         .route("/v1/trace/{id}", get(trace::trace))
         .route("/v1/doctor/{trunk}", get(doctor::examine))
         .route("/v1/way/{trunk}/{number}", get(way::way))
@@ -292,7 +292,9 @@ fn contact_centres() -> Router<NodeHandle> {
         .route("/v1/calls/{id}/recording", post(crate::control::recording))
         .route("/v1/calls/{id}/stream", post(crate::control::stream))
         .route("/v1/queues", get(crate::queues::list))
-        .route("/v1/recordings/{id}", get(crate::recordings::get))
+        .route("/v1/recordings", get(crate::recordings::list))
+        .route("/v1/recordings/{id}", get(crate::recordings::get).delete(crate::recordings::delete))
+        .route("/v1/recordings/{id}/checksum", get(crate::recordings::checksum))
         .route("/v1/trunks/{name}/lookup-key", get(crate::queues::lookup_key))
         .route("/v1/trunks/{name}/stream-key", get(crate::bots::stream_key))
 }
@@ -360,7 +362,7 @@ async fn harden(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
     let policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
-                  img-src 'self' data:; media-src blob:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'; \
+                  img-src 'self' data:; media-src 'self' blob:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'; \
                   require-trusted-types-for 'script'; trusted-types 'none'";
     headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(HeaderValue::from_static(policy));
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

@@ -1,4 +1,4 @@
-//! API tokens: create, list and revoke. A secret is shown once and never stored.
+//! API tokens: create, list, change and revoke. A secret is shown once and never stored.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Json;
-use cluster::{Refused, Role, Token};
+use cluster::{Principal, Refused, Role, Token};
 use machine::WallTime;
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,7 @@ use crate::access::Caller;
 use crate::auth::{MARK, digest};
 use crate::problem::Problem;
 use crate::resources::{decided, fenced};
+use crate::rights::{Rights, RightsChange};
 use crate::time;
 
 /// A request for a new token.
@@ -33,6 +34,20 @@ pub(crate) struct NewToken {
     /// When it ends: a time, or a time span as 90d; left out: when it is withdrawn
     #[serde(default)]
     expires: Option<String>,
+    /// Whether it may list, play and download recordings
+    play_recordings: Option<bool>,
+    /// Whether it may list and delete recordings
+    delete_recordings: Option<bool>,
+}
+
+/// A change of a token's rights. One that is left out stays as it is.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TokenChange {
+    /// Whether it may list, play and download recordings
+    play_recordings: Option<bool>,
+    /// Whether it may list and delete recordings
+    delete_recordings: Option<bool>,
 }
 
 /// A token, without its secret.
@@ -45,6 +60,8 @@ pub(crate) struct TokenRow {
     expires_at: Option<String>,
     /// Whether it has ended
     expired: bool,
+    #[serde(flatten)]
+    rights: Rights,
 }
 
 /// A token that was just made.
@@ -63,7 +80,7 @@ pub(crate) struct TokenList {
     next: Option<u64>,
 }
 
-fn row(token: &Token, now: WallTime) -> TokenRow {
+fn row(state: &cluster::State, token: &Token, now: WallTime) -> TokenRow {
     TokenRow {
         name: token.name.to_string(),
         role: token.role.word(),
@@ -71,13 +88,14 @@ fn row(token: &Token, now: WallTime) -> TokenRow {
         made_at: token.made_at.to_rfc3339(),
         expires_at: token.ends_at.map(WallTime::to_rfc3339),
         expired: token.ends_at.is_some_and(|end| end <= now),
+        rights: Rights::stored(state, &token.into()),
     }
 }
 
 /// GET /v1/tokens.
 pub(crate) async fn list(State(node): State<NodeHandle>) -> Json<TokenList> {
     let now = node.wall();
-    let items = node.cluster().read(|state| state.tokens().map(|token| row(token, now)).collect());
+    let items = node.cluster().read(|state| state.tokens().map(|token| row(state, token, now)).collect());
     Json(TokenList { items, next: None })
 }
 
@@ -86,11 +104,7 @@ pub(crate) async fn by_name(
     State(node): State<NodeHandle>,
     Path(name): Path<String>,
 ) -> Result<Json<TokenRow>, Problem> {
-    let now = node.wall();
-    let found = node
-        .cluster()
-        .read(|state| state.tokens().find(|token| *token.name == *name).map(|token| row(token, now)));
-    found.map(Json).ok_or_else(|| unknown(&name))
+    Ok(Json(current_row(&node, &find(&node, &name)?)))
 }
 
 /// POST /v1/tokens.
@@ -109,6 +123,8 @@ pub(crate) async fn create(
     }
     let secret = draw(&node);
     let token = read(&wanted, node.wall(), digest(secret.as_bytes()))?;
+    let rights =
+        RightsChange::check(&node, &caller, None, wanted.play_recordings, wanted.delete_recordings).await?;
     match decided(node.cluster().grant(token.clone())).await? {
         Some(Ok(())) => {}
         Some(Err(error @ Refused::UnknownTenant(_))) => return Err(Problem::not_found(error.to_string())),
@@ -116,7 +132,25 @@ pub(crate) async fn create(
         None => return Err(fenced()),
     }
     caller.note(&node, "created", "token", &token.name, token.tenant.as_ref()).await;
-    Ok(Json(MadeToken { token: row(&token, node.wall()), secret }))
+    rights.commit(&node, &caller, &Principal::from(&token), token.tenant.as_ref()).await?;
+    Ok(Json(MadeToken { token: current_row(&node, &token), secret }))
+}
+
+/// PATCH /v1/tokens/{name}.
+pub(crate) async fn change(
+    State(node): State<NodeHandle>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<Json<TokenRow>, Problem> {
+    let TokenChange { play_recordings, delete_recordings } = serde_json::from_slice(&body)
+        .map_err(|error| Problem::bad(format!("the body must be {{\"play_recordings\": true}}: {error}")))?;
+    let token = find(&node, &name)?;
+    let principal = Principal::from(&token);
+    let rights =
+        RightsChange::check(&node, &caller, Some(&principal), play_recordings, delete_recordings).await?;
+    rights.commit(&node, &caller, &principal, token.tenant.as_ref()).await?;
+    Ok(Json(current_row(&node, &token)))
 }
 
 /// DELETE /v1/tokens/{name}.
@@ -125,15 +159,24 @@ pub(crate) async fn withdraw(
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
 ) -> Result<Json<TokenRow>, Problem> {
-    let token = node.cluster().read(|state| state.tokens().find(|token| *token.name == *name).cloned());
-    let token = token.ok_or_else(|| unknown(&name))?;
+    let token = find(&node, &name)?;
     match decided(node.cluster().withdraw(token.name.clone())).await? {
         Some(Ok(())) => {}
         Some(Err(_)) => return Err(unknown(&name)),
         None => return Err(fenced()),
     }
     caller.note(&node, "withdrawn", "token", &token.name, token.tenant.as_ref()).await;
-    Ok(Json(row(&token, node.wall())))
+    Ok(Json(current_row(&node, &token)))
+}
+
+fn find(node: &NodeHandle, name: &str) -> Result<Token, Problem> {
+    let token = node.cluster().read(|state| state.tokens().find(|token| *token.name == *name).cloned());
+    token.ok_or_else(|| unknown(name))
+}
+
+fn current_row(node: &NodeHandle, token: &Token) -> TokenRow {
+    let now = node.wall();
+    node.cluster().read(|state| row(state, token, now))
 }
 
 fn unknown(name: &str) -> Problem {
@@ -192,7 +235,14 @@ mod tests {
 
     fn read_of(role: &str, expires: Option<&str>) -> Result<Token, String> {
         let expires = expires.map(str::to_owned);
-        let wanted = NewToken { name: "n".to_owned(), role: role.to_owned(), tenant: None, expires };
+        let wanted = NewToken {
+            name: "n".to_owned(),
+            role: role.to_owned(),
+            tenant: None,
+            expires,
+            play_recordings: None,
+            delete_recordings: None,
+        };
         read(&wanted, NOW, [0; 32]).map_err(|problem| format!("{problem:?}"))
     }
 

@@ -8,6 +8,8 @@ use codec::StereoOpus;
 use ogg::{PacketWriteEndInfo, PacketWriter};
 
 use crate::audio::{Audio, FRAME_BYTES, Source, Span, WAVE_HEADER_BYTES};
+use crate::checksum::{Checksum, HashingReader};
+use crate::erasure;
 use crate::names::{final_name, folder_of, late_name, span_of};
 use crate::spool::{Segment, Spool};
 use crate::store::Store;
@@ -22,7 +24,8 @@ pub(crate) struct Assembly<'a> {
 }
 
 impl Assembly<'_> {
-    /// Stores the file, and deletes the parts that are in it. Two nodes may do this at once: one that misses a part fails.
+    /// Stores the file and its checksum, and deletes the parts that are in it. Two nodes may do this at once: one that misses a
+    /// part fails with `NotFound`, and the second to write fails with `AlreadyExists`.
     ///
     /// Another node may have written the file without audio that had to wait in this node's spool. That audio is added to a WAV
     /// file. An Opus file would have to be encoded twice, so the audio that it lacks becomes a second file.
@@ -30,12 +33,7 @@ impl Assembly<'_> {
         let mut names = self.store.list(&folder_of(self.name))?;
         let spans = Span::all(&names, segments);
         if !spans.is_empty() {
-            match (self.store.length(self.name)?, self.name.ends_with(".opus")) {
-                (None, false) => self.store_wave(&spans)?,
-                (None, true) => self.store_opus(self.name, &spans)?,
-                (Some(length), false) => self.complete_wave(length, &spans)?,
-                (Some(length), true) => self.complete_opus(length, &spans)?,
-            }
+            self.store_audio(&spans)?;
         }
         names.retain(|name| span_of(&final_name(name)).is_some());
         if !names.is_empty()
@@ -46,17 +44,53 @@ impl Assembly<'_> {
         Ok(())
     }
 
-    fn store_wave(&self, spans: &[Span]) -> io::Result<()> {
+    fn store_audio(&self, spans: &[Span]) -> io::Result<()> {
+        // A deletion writes its marker before it removes the file, so they are read in the opposite order.
+        let length = self.store.length(self.name)?;
+        if !erasure::is_erased(self.store, self.name)? {
+            match (length, self.name.ends_with(".opus")) {
+                (None, false) => return self.store_wave(spans, Mode::Create)?.save(self.store, self.name),
+                (None, true) => return self.store_opus(self.name, spans, Mode::Create),
+                (Some(length), false) => self.complete_wave(length, spans)?,
+                (Some(length), true) => self.complete_opus(length, spans)?,
+            }
+            // The file that was there may have been deleted meanwhile.
+            if !erasure::is_erased(self.store, self.name)? {
+                return Ok(());
+            }
+        }
+        tracing::info!(recording = self.name, "late audio of a deleted recording is discarded");
+        erasure::remove_files(self.store, self.name)
+    }
+
+    fn write(&self, name: &str, file: impl Read, length: u64, mode: Mode) -> io::Result<Checksum> {
+        let mut file = HashingReader::new(file);
+        match mode {
+            Mode::Create => self.store.create(name, &mut file, length)?,
+            Mode::Replace => self.store.put(name, &mut file, length)?,
+        }
+        Ok(file.finish())
+    }
+
+    /// Adds the checksum of the existing file of `length` bytes, if its writer has failed to.
+    fn complete_checksum(&self, length: u64) -> io::Result<()> {
+        if Checksum::load(self.store, self.name)?.is_none() {
+            Checksum::calculate(self.store, self.name, length)?.save(self.store, self.name)?;
+        }
+        Ok(())
+    }
+
+    fn store_wave(&self, spans: &[Span], mode: Mode) -> io::Result<Checksum> {
         let frames = Span::end_of(spans);
-        let mut file = io::Cursor::new(wave_header(frames)).chain(Audio::new(self.store, self.spool, spans));
-        self.store.put(self.name, &mut file, WAVE_HEADER_BYTES + frames * FRAME_BYTES)
+        let file = io::Cursor::new(wave_header(frames)).chain(Audio::new(self.store, self.spool, spans));
+        self.write(self.name, file, WAVE_HEADER_BYTES + frames * FRAME_BYTES, mode)
     }
 
     /// Writes the existing file of `length` bytes again, unless it has all of these spans.
     fn complete_wave(&self, length: u64, spans: &[Span]) -> io::Result<()> {
         let frames = length.saturating_sub(WAVE_HEADER_BYTES) / FRAME_BYTES;
         if self.has_all(frames, spans)? {
-            return Ok(());
+            return self.complete_checksum(length);
         }
         let mut merged = Vec::new();
         let mut position = 0;
@@ -72,7 +106,18 @@ impl Assembly<'_> {
                 merged.push(span.clone());
             }
         }
-        self.store_wave(&merged)
+        if let Some(stored) = Checksum::load(self.store, self.name)? {
+            if stored != Checksum::calculate(self.store, self.name, length)? {
+                // A new checksum would hide the change.
+                tracing::warn!(
+                    recording = self.name,
+                    "a recording differs from its checksum; it has been altered"
+                );
+                return self.store_wave(&merged, Mode::Replace).map(drop);
+            }
+            Checksum::clear(self.store, self.name)?;
+        }
+        self.store_wave(&merged, Mode::Replace)?.save(self.store, self.name)
     }
 
     fn has_all(&self, frames: u64, spans: &[Span]) -> io::Result<bool> {
@@ -89,6 +134,7 @@ impl Assembly<'_> {
 
     /// Stores the spans that the existing file of `length` bytes lacks in a file of their own.
     fn complete_opus(&self, length: u64, spans: &[Span]) -> io::Result<()> {
+        self.complete_checksum(length)?;
         let head = if length == 0 {
             Vec::new()
         } else {
@@ -104,7 +150,7 @@ impl Assembly<'_> {
             return Ok(());
         }
         let name = late_name(self.name, missing[0].frames.start);
-        self.store_opus(&name, &missing)?;
+        self.store_opus(&name, &missing, Mode::Replace)?;
         tracing::warn!(
             file = name,
             "audio that reached the storage after its recording has a file of its own"
@@ -112,10 +158,10 @@ impl Assembly<'_> {
         Ok(())
     }
 
-    fn store_opus(&self, name: &str, spans: &[Span]) -> io::Result<()> {
+    fn store_opus(&self, name: &str, spans: &[Span], mode: Mode) -> io::Result<()> {
         match self.scratch {
-            Some(directory) => self.encode_and_store(name, spans, tempfile::tempfile_in(directory)?),
-            None => self.encode_and_store(name, spans, io::Cursor::new(Vec::new())),
+            Some(directory) => self.encode_and_store(name, spans, mode, tempfile::tempfile_in(directory)?),
+            None => self.encode_and_store(name, spans, mode, io::Cursor::new(Vec::new())),
         }
     }
 
@@ -123,6 +169,7 @@ impl Assembly<'_> {
         &self,
         name: &str,
         spans: &[Span],
+        mode: Mode,
         mut file: impl Read + Write + Seek,
     ) -> io::Result<()> {
         let mut out = BufWriter::new(&mut file);
@@ -132,8 +179,16 @@ impl Assembly<'_> {
         out.into_inner().map_err(io::IntoInnerError::into_error)?;
         let length = file.stream_position()?;
         file.rewind()?;
-        self.store.put(name, &mut file, length)
+        self.write(name, file, length, mode)?.save(self.store, name)
     }
+}
+
+/// What a write does if the file exists.
+#[derive(Clone, Copy)]
+enum Mode {
+    /// It fails.
+    Create,
+    Replace,
 }
 
 /// The audio that is waiting for a recording's file, in the storage and in a spool: stereo frames of 16 bits, little-endian.

@@ -5,9 +5,14 @@
 mod assembly;
 mod audio;
 mod backlog;
+mod catalog;
+mod checksum;
+mod erasure;
 mod frame_set;
 mod inputs;
 mod job;
+#[cfg(test)]
+mod management_tests;
 mod names;
 mod playback;
 mod pool;
@@ -29,14 +34,16 @@ use env::{Attachment, AttachmentServices, Consumer, Feedback, Hosts};
 use ipnet::IpNet;
 
 pub use assembly::unassembled_audio;
+pub use catalog::{Cursor, ListFilter};
+pub use checksum::{Checksum, HashingReader};
 pub use job::{Job, Lane, Outcome};
-pub use names::{PROBES, recording_in, recording_of};
-pub use playback::{FindError, Playback, StoredFile};
+pub use names::{PROBES, PROVIDER, recording_in, recording_of};
+pub use playback::{FindError, ListedFile, Playback, StoredFile};
 pub use pool::start_pool;
 pub use recordings::{Membership, RecordingSettings, Recordings, SendFrame};
 pub use spool::{Spool, SpoolDirectory};
 pub use status::Status;
-pub use store::{Bucket, BucketError, BucketSettings, Credentials, Directory, Store};
+pub use store::{Bucket, BucketError, BucketSettings, Credentials, Directory, Object, Store};
 
 /// The services of a node.
 pub struct Services {

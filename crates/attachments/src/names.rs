@@ -9,6 +9,14 @@ pub(crate) const PARTS: &str = "parts/";
 /// The folder in which each node writes the object `node-ID` to test the storage.
 pub const PROBES: &str = ".banyan/";
 
+/// The folder of checksums and deletion markers. Below it, each has the name of its file, and a suffix.
+pub(crate) const METADATA: &str = ".banyan/files/";
+
+/// The tenant's folder for trunks without a tenant.
+pub const PROVIDER: &str = "_provider";
+
+pub(crate) const DAY_MS: i64 = 86_400_000;
+
 /// The end of the name of a file that is being written: `.NAME.RANDOM.banyan-tmp`.
 pub(crate) const TEMPORARY: &str = ".banyan-tmp";
 
@@ -27,7 +35,7 @@ pub(crate) fn call_of(name: &str) -> Option<&str> {
     let (tenant, file) = rest.split_once('/')?;
     let call = file.strip_suffix(".wav").or_else(|| file.strip_suffix(".opus"))?;
     let is_id = call.len() == 16 && call.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    (is_id && (tenant == "_provider" || Name::new(tenant).is_ok())).then_some(call)
+    (is_id && (tenant == PROVIDER || Name::new(tenant).is_ok())).then_some(call)
 }
 
 /// The name of a second Opus file for audio that came too late for the first, and that begins at the frame `offset`.
@@ -42,6 +50,28 @@ pub fn recording_of(file: &str) -> Option<String> {
         _ => file.to_owned(),
     };
     call_of(&name).is_some().then_some(name)
+}
+
+/// What the names of all files of a recording begin with: `DATE/TENANT/CALL.`.
+pub(crate) fn stem_of(recording: &str) -> &str {
+    recording.trim_end_matches(|letter| letter != '.')
+}
+
+/// The name of a file's checksum.
+pub(crate) fn checksum_name(file: &str) -> String {
+    format!("{METADATA}{file}.sha256")
+}
+
+/// The name of the marker of a deleted recording.
+pub(crate) fn marker_name(recording: &str) -> String {
+    format!("{METADATA}{recording}.deleted")
+}
+
+/// The file that a checksum or a marker belongs to.
+pub(crate) fn file_of_metadata(name: &str) -> Option<&str> {
+    let name = name.strip_prefix(METADATA)?;
+    let file = name.strip_suffix(".sha256").or_else(|| name.strip_suffix(".deleted"))?;
+    recording_of(file).is_some().then_some(file)
 }
 
 /// The folder of a recording's parts.

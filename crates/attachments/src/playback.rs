@@ -1,28 +1,44 @@
-//! Finds and reads finished recordings.
+//! Finds, lists, reads and deletes finished recordings.
 
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use machine::WallTime;
 use thiserror::Error;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::names::{call_of, day_of};
-use crate::store::Store;
+use crate::audio::FRAMES_PER_MS;
+use crate::catalog::{Catalog, Cursor, ListFilter};
+use crate::checksum::Checksum;
+use crate::erasure;
+use crate::names::{PROVIDER, call_of, day_of};
+use crate::store::{Counted, Object, Store};
 
-/// Reads from the storage on the caller's thread. A storage that hangs holds only a limited number of them.
+/// Uses the storage on the caller's thread. A storage that hangs holds only a limited number of them.
 pub struct Playback {
-    store: Arc<dyn Store>,
+    store: Counted,
     readers: Semaphore,
 }
 
-/// A finished recording.
+/// A file of a finished recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredFile {
-    /// `DATE/TENANT/CALL.wav` or `.opus`.
+    /// `DATE/TENANT/CALL.wav`, `.opus` or `.late-OFFSET.opus`.
     pub name: String,
     /// Its size in bytes.
     pub length: u64,
+}
+
+/// A file as a list shows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedFile {
+    /// Its name and size.
+    pub file: StoredFile,
+    /// When it was last written, by the storage's clock.
+    pub modified: WallTime,
+    /// The checksum that was stored with it.
+    pub checksum: Option<Checksum>,
 }
 
 /// Why a search has no result.
@@ -39,35 +55,75 @@ pub enum FindError {
 impl StoredFile {
     /// The tenant that it was recorded for; `None` for the provider.
     pub fn tenant(&self) -> Option<&str> {
-        self.name.split('/').nth(1).filter(|tenant| *tenant != "_provider")
+        self.name.split('/').nth(1).filter(|tenant| *tenant != PROVIDER)
+    }
+
+    /// The day on which its call began, as `YYYY-MM-DD`.
+    pub fn day(&self) -> &str {
+        self.name.split('/').next().unwrap_or_default()
+    }
+
+    /// Its name without the folders.
+    pub fn file_name(&self) -> &str {
+        self.name.rsplit('/').next().unwrap_or_default()
+    }
+
+    /// The id of its call.
+    pub fn call(&self) -> &str {
+        self.file_name().split('.').next().unwrap_or_default()
+    }
+
+    /// Where the audio of a late file begins.
+    pub fn late_offset_ms(&self) -> Option<u64> {
+        let (_, offset) = self.file_name().strip_suffix(".opus")?.rsplit_once(".late-")?;
+        Some(offset.parse::<u64>().ok()? / FRAMES_PER_MS)
     }
 }
 
 impl Playback {
     pub(crate) fn new(store: Arc<dyn Store>) -> Playback {
-        Playback { store, readers: Semaphore::new(READERS_MAX) }
+        Playback { store: Counted::new(store), readers: Semaphore::new(READERS_MAX) }
     }
 
-    /// The first of these files that exists.
+    /// The number of responses from the storage so far. It stands still while the storage hangs.
+    pub fn responses(&self) -> u64 {
+        self.store.responses()
+    }
+
+    /// The first `limit` of these files that exist.
     ///
     /// # Errors
     /// The storage fails.
-    pub fn first_of(&self, names: impl IntoIterator<Item = String>) -> io::Result<Option<StoredFile>> {
+    pub fn existing(&self, names: Vec<String>, limit: usize) -> io::Result<Vec<StoredFile>> {
         let _reader = self.admit()?;
-        self.first_existing(names)
+        self.keep_existing(names, limit)
     }
 
-    /// Searches for the recording of a call that has no CDR, from the newest day back. `tenant` and `day` (`YYYY-MM-DD`) narrow
-    /// the search.
+    /// The first result of [`Playback::search_all`].
     ///
     /// # Errors
-    /// The storage fails, or is too large to search without a `day`.
+    /// As there.
     pub fn search(
         &self,
         call: &str,
         tenant: Option<&str>,
         day: Option<&str>,
     ) -> Result<Option<StoredFile>, FindError> {
+        Ok(self.search_all(call, tenant, day, 1)?.pop())
+    }
+
+    /// Searches for at most `limit` recordings of a call that has no CDR, from the newest day back. `tenant` and `day`
+    /// (`YYYY-MM-DD`) narrow the search.
+    ///
+    /// # Errors
+    /// The storage fails, or is too large to search without a `day`.
+    pub fn search_all(
+        &self,
+        call: &str,
+        tenant: Option<&str>,
+        day: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<StoredFile>, FindError> {
         let _reader = self.admit()?;
         let mut days = match day {
             Some(day) => vec![format!("{day}/")],
@@ -88,11 +144,63 @@ impl Playback {
             searched += folders.len();
             let names =
                 folders.iter().flat_map(|folder| ["wav", "opus"].map(|end| format!("{folder}{call}.{end}")));
-            if let Some(file) = self.first_existing(names.filter(|name| call_of(name) == Some(call)))? {
-                return Ok(Some(file));
+            let files = self.keep_existing(names.filter(|name| call_of(name) == Some(call)), limit)?;
+            if !files.is_empty() {
+                return Ok(files);
             }
         }
-        Ok(None)
+        Ok(Vec::new())
+    }
+
+    /// At most `limit` files, newest first, and where the next page begins. A page can be short or empty and have a successor.
+    ///
+    /// # Errors
+    /// The storage fails.
+    pub fn list(
+        &self,
+        filter: &ListFilter,
+        after: Option<&Cursor>,
+        limit: usize,
+    ) -> io::Result<(Vec<ListedFile>, Option<Cursor>)> {
+        let _reader = self.admit()?;
+        let (objects, next) = Catalog::new(&self.store, filter).page(after, limit)?;
+        Ok((self.with_checksums(objects)?, next))
+    }
+
+    /// The first file of a recording, which has its name, and the late ones.
+    ///
+    /// # Errors
+    /// The storage fails.
+    pub fn files_of(&self, recording: &str) -> io::Result<Vec<ListedFile>> {
+        let _reader = self.admit()?;
+        self.with_checksums(erasure::files_of(&self.store, recording)?)
+    }
+
+    /// The checksum that was stored with a file. Releases up to 0.4 stored none.
+    ///
+    /// # Errors
+    /// The storage fails.
+    pub fn stored_checksum(&self, name: &str) -> io::Result<Option<Checksum>> {
+        let _reader = self.admit()?;
+        Checksum::load(&self.store, name)
+    }
+
+    /// Reads a whole file for its checksum.
+    ///
+    /// # Errors
+    /// The storage fails.
+    pub fn calculate_checksum(&self, file: &StoredFile) -> io::Result<Checksum> {
+        let _reader = self.admit()?;
+        Checksum::calculate(&self.store, &file.name, file.length)
+    }
+
+    /// Deletes a recording with all its files. Audio that arrives for it later is discarded.
+    ///
+    /// # Errors
+    /// The storage fails, or refuses with `PermissionDenied`.
+    pub fn delete(&self, recording: &str) -> io::Result<()> {
+        let _reader = self.admit()?;
+        erasure::erase(&self.store, recording)
     }
 
     /// A range of a file, of a few MiB at most.
@@ -109,13 +217,29 @@ impl Playback {
         Ok(bytes)
     }
 
-    fn first_existing(&self, names: impl IntoIterator<Item = String>) -> io::Result<Option<StoredFile>> {
+    fn keep_existing(
+        &self,
+        names: impl IntoIterator<Item = String>,
+        limit: usize,
+    ) -> io::Result<Vec<StoredFile>> {
+        let mut files = Vec::new();
         for name in names {
+            if files.len() >= limit {
+                break;
+            }
             if let Some(length) = self.store.length(&name)? {
-                return Ok(Some(StoredFile { name, length }));
+                files.push(StoredFile { name, length });
             }
         }
-        Ok(None)
+        Ok(files)
+    }
+
+    fn with_checksums(&self, objects: Vec<Object>) -> io::Result<Vec<ListedFile>> {
+        let listed = |Object { name, length, modified }| {
+            let checksum = Checksum::load(&self.store, &name)?;
+            Ok(ListedFile { file: StoredFile { name, length }, modified, checksum })
+        };
+        objects.into_iter().map(listed).collect()
     }
 
     fn admit(&self) -> io::Result<SemaphorePermit<'_>> {

@@ -1,10 +1,14 @@
-//! Deletes old recordings and their leftover parts, and continues after any failure.
+//! Deletes old recordings with their checksums, markers and leftover parts, and continues after any failure.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use machine::WallTime;
 
-use crate::names::{PARTS, call_of, day_of, final_name, recording_in, recording_of, span_of};
+use crate::names::{
+    DAY_MS, METADATA, PARTS, call_of, day_of, file_of_metadata, final_name, recording_in, recording_of,
+    span_of,
+};
 use crate::store::Store;
 
 /// One pass of deletions.
@@ -28,6 +32,11 @@ impl<'a> Deletion<'a> {
                 self.delete_in(tenant, |name| recording_of(name).is_some());
             }
         }
+        for day in self.list(METADATA).iter().filter(|day| day.strip_prefix(METADATA).is_some_and(is_old)) {
+            for tenant in self.list(day).iter().filter(|name| name.ends_with('/')) {
+                self.delete_metadata_in(tenant);
+            }
+        }
         for folder in self.list(PARTS) {
             if recording_in(&folder)
                 .is_some_and(|name| is_old(&name) && call_of(&name).is_some_and(has_ended))
@@ -36,6 +45,13 @@ impl<'a> Deletion<'a> {
             }
         }
         self.failures
+    }
+
+    /// A file that could not be deleted keeps its checksum. That failure has been counted.
+    fn delete_metadata_in(&mut self, folder: &str) {
+        let Ok(left) = self.store.list(folder.trim_start_matches(METADATA)) else { return };
+        let left: BTreeSet<String> = left.into_iter().collect();
+        self.delete_in(folder, |name| file_of_metadata(name).is_some_and(|file| !left.contains(file)));
     }
 
     fn delete_in(&mut self, folder: &str, is_ours: impl Fn(&str) -> bool) {
@@ -66,8 +82,6 @@ impl<'a> Deletion<'a> {
         self.failures += 1;
     }
 }
-
-const DAY_MS: i64 = 86_400_000;
 
 #[cfg(test)]
 mod tests {

@@ -19,6 +19,7 @@ use super::{commit, cookie, normal, passwords};
 use crate::access::{Caller, Credential};
 use crate::auth::digest;
 use crate::problem::Problem;
+use crate::rights::Rights;
 
 /// A sign-in.
 #[derive(Deserialize, ToSchema)]
@@ -46,6 +47,8 @@ pub(crate) struct Identity {
     tenant: Option<String>,
     /// Of a user: the value of X-CSRF-Token in requests that change something
     csrf_token: Option<String>,
+    #[serde(flatten)]
+    rights: Rights,
 }
 
 /// The failed sign-ins at this node.
@@ -121,12 +124,16 @@ pub(crate) async fn sign_in(
     let caller = caller_of(&node, &secret, Some(peer.ip()))?;
     tracing::info!(user = caller.who, from = %peer.ip(), "a user has signed in");
     let cookie = [(header::SET_COOKIE, cookie::set(&secret, cookie::is_https(&headers)))];
-    Ok((cookie, Json(identity(&caller, Some(&secret)))).into_response())
+    Ok((cookie, Json(identity(&node, &caller, Some(&secret)))).into_response())
 }
 
 /// GET /v1/session.
-pub(crate) async fn get(Extension(caller): Extension<Caller>, headers: HeaderMap) -> Json<Identity> {
-    Json(identity(&caller, cookie::read(&headers)))
+pub(crate) async fn get(
+    State(node): State<NodeHandle>,
+    Extension(caller): Extension<Caller>,
+    headers: HeaderMap,
+) -> Json<Identity> {
+    Json(identity(&node, &caller, cookie::read(&headers)))
 }
 
 /// DELETE /v1/session. It also removes the cookie of a session that has ended.
@@ -161,10 +168,10 @@ pub(crate) async fn change_password(
     let password = passwords::hash(&node, &caller.who, change.password).await?;
     commit(&node, UserOrder::SetPassword(caller.who.clone(), password, Some(session))).await?;
     caller.note(&node, "set the password", "user", &caller.who, caller.tenant.as_ref()).await;
-    Ok(Json(identity(&caller, cookie::read(&headers))))
+    Ok(Json(identity(&node, &caller, cookie::read(&headers))))
 }
 
-fn identity(caller: &Caller, secret: Option<&str>) -> Identity {
+fn identity(node: &NodeHandle, caller: &Caller, secret: Option<&str>) -> Identity {
     let (kind, secret) = match caller.credential {
         Credential::Session(_) => ("user", secret),
         Credential::Token(_) | Credential::File => ("token", None),
@@ -176,5 +183,6 @@ fn identity(caller: &Caller, secret: Option<&str>) -> Identity {
         role: caller.role.word(),
         tenant: caller.tenant.as_ref().map(ToString::to_string),
         csrf_token: secret.map(cookie::csrf_token),
+        rights: Rights::of(node, caller),
     }
 }

@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::response::Json;
-use cluster::{Refused, User, UserOrder};
+use cluster::{Principal, Refused, User, UserOrder};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Word};
@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 use super::{commit, normal, passwords};
 use crate::access::Caller;
 use crate::problem::Problem;
+use crate::rights::{self, Rights, RightsChange};
 use crate::tokens::role;
 
 /// A request for a new user.
@@ -27,6 +28,10 @@ pub(crate) struct NewUser {
     tenant: Option<String>,
     /// 12 to 256 characters; left out: one is generated, and shown once
     password: Option<String>,
+    /// Whether the user may list, play and download recordings
+    play_recordings: Option<bool>,
+    /// Whether the user may list and delete recordings
+    delete_recordings: Option<bool>,
 }
 
 /// A change of a user. A new password ends the user's sessions.
@@ -38,6 +43,10 @@ pub(crate) struct UserChange {
     /// Generate a password, which is shown once
     #[serde(default)]
     reset_password: bool,
+    /// Whether the user may list, play and download recordings
+    play_recordings: Option<bool>,
+    /// Whether the user may list and delete recordings
+    delete_recordings: Option<bool>,
 }
 
 /// Which users are wanted.
@@ -59,6 +68,8 @@ pub(crate) struct UserRow {
     role: &'static str,
     tenant: Option<String>,
     made_at: String,
+    #[serde(flatten)]
+    rights: Rights,
     /// A password that was just generated; it is not shown again
     #[serde(skip_serializing_if = "Option::is_none")]
     password: Option<String>,
@@ -80,7 +91,7 @@ pub(crate) async fn list(State(node): State<NodeHandle>, Query(wanted): Query<Us
     };
     let mut found = users.iter().filter(|it| Some(&it.name) > wanted.after.as_ref() && has(it));
     let items: Vec<UserRow> =
-        found.by_ref().take(wanted.limit.unwrap_or(usize::MAX)).map(|it| row(it, None)).collect();
+        found.by_ref().take(wanted.limit.unwrap_or(usize::MAX)).map(|user| row(&node, user, None)).collect();
     let next = found.next().and(items.last()).map(|it| it.name.clone());
     Json(UserList { items, next })
 }
@@ -90,7 +101,7 @@ pub(crate) async fn get(
     State(node): State<NodeHandle>,
     Path(name): Path<String>,
 ) -> Result<Json<UserRow>, Problem> {
-    Ok(Json(row(&find(&node, &name)?, None)))
+    Ok(Json(row(&node, &find(&node, &name)?, None)))
 }
 
 /// POST /v1/users.
@@ -110,12 +121,15 @@ pub(crate) async fn create(
     let tenant = wanted.tenant.as_deref().map(|it| Name::new(it.trim())).transpose();
     let tenant = tenant.map_err(|why| Problem::bad(format!("tenant: {why}")))?;
     let (role, drawn) = (role(&wanted.role)?, wanted.password.is_none().then(|| passwords::draw(&node)));
+    let rights =
+        RightsChange::check(&node, &caller, None, wanted.play_recordings, wanted.delete_recordings).await?;
     let password =
         passwords::hash(&node, &name, wanted.password.or(drawn.clone()).unwrap_or_default()).await?;
     let user = User { name, password, role, tenant, made_at: node.wall() };
     commit(&node, UserOrder::Create(user.clone())).await?;
     caller.note(&node, "created", "user", &user.name, user.tenant.as_ref()).await;
-    Ok(Json(row(&user, drawn)))
+    rights.commit(&node, &caller, &Principal::from(&user), user.tenant.as_ref()).await?;
+    Ok(Json(row(&node, &user, drawn)))
 }
 
 /// PATCH /v1/users/{name}.
@@ -126,19 +140,31 @@ pub(crate) async fn change(
     body: Bytes,
 ) -> Result<Json<UserRow>, Problem> {
     let wanted: UserChange = super::body(&body, r#"{"role": "operate"}"#)?;
-    let User { name, tenant, .. } = find(&node, &name)?;
+    let user = find(&node, &name)?;
+    let principal = Principal::from(&user);
+    let User { name, tenant, .. } = user;
+    let rights = RightsChange::check(
+        &node,
+        &caller,
+        Some(&principal),
+        wanted.play_recordings,
+        wanted.delete_recordings,
+    )
+    .await?;
     let role = wanted.role.as_deref().map(role).transpose()?;
     let drawn = (wanted.reset_password && wanted.password.is_none()).then(|| passwords::draw(&node));
     if let Some(password) = wanted.password.or(drawn.clone()) {
+        rights::check_password_change(&node, &caller, &principal)?;
         let password = passwords::hash(&node, &name, password).await?;
         commit(&node, UserOrder::SetPassword(name.clone(), password, None)).await?;
         caller.note(&node, "set the password", "user", &name, tenant.as_ref()).await;
     }
+    rights.commit(&node, &caller, &principal, tenant.as_ref()).await?;
     if let Some(role) = role {
         commit(&node, UserOrder::SetRole(name.clone(), role)).await?;
         caller.note(&node, &format!("set the role {}", role.word()), "user", &name, tenant.as_ref()).await;
     }
-    Ok(Json(row(&find(&node, &name)?, drawn)))
+    Ok(Json(row(&node, &find(&node, &name)?, drawn)))
 }
 
 /// DELETE /v1/users/{name}.
@@ -150,7 +176,7 @@ pub(crate) async fn delete(
     let user = find(&node, &name)?;
     commit(&node, UserOrder::Delete(user.name.clone())).await?;
     caller.note(&node, "deleted", "user", &user.name, user.tenant.as_ref()).await;
-    Ok(Json(row(&user, None)))
+    Ok(Json(row(&node, &user, None)))
 }
 
 fn find(node: &NodeHandle, name: &str) -> Result<User, Problem> {
@@ -158,12 +184,13 @@ fn find(node: &NodeHandle, name: &str) -> Result<User, Problem> {
     found.ok_or_else(|| Problem::not_found(Refused::UnknownUser(trunk::clipped(name)).to_string()))
 }
 
-fn row(user: &User, password: Option<String>) -> UserRow {
+fn row(node: &NodeHandle, user: &User, password: Option<String>) -> UserRow {
     UserRow {
         name: user.name.clone(),
         role: user.role.word(),
         tenant: user.tenant.as_ref().map(ToString::to_string),
         made_at: user.made_at.to_rfc3339(),
+        rights: node.cluster().read(|state| Rights::stored(state, &user.into())),
         password,
     }
 }

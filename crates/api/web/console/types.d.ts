@@ -10,7 +10,8 @@ interface Page { params: Record<string, string>; query: Record<string, string>; 
 
 declare namespace Api {
   interface List<T> { items: T[]; next?: Maybe<string | number> }
-  interface Identity { name: string; kind: string; role: Role; tenant: Maybe<string>; csrf_token: Maybe<string> }
+  interface Rights { play_recordings: boolean; delete_recordings: boolean }
+  interface Identity extends Rights { name: string; kind: string; role: Role; tenant: Maybe<string>; csrf_token: Maybe<string> }
   interface Problem { status?: number; title?: string; detail?: string; problems?: string[]; file?: Reading }
   interface Field {
     key: string; input: string; takes: string; help: string; choices: string[]; default: unknown; required: boolean;
@@ -109,8 +110,13 @@ declare namespace Api {
     file: Reading;
     summary: { [count: string]: unknown; warnings: string[]; examples: Record<string, string | string[] | null>[] };
   }
-  interface Account { name: string; role: Role; tenant: Maybe<string>; made_at: string }
+  interface Account extends Rights { name: string; role: Role; tenant: Maybe<string>; made_at: string }
   interface Token extends Account { expires_at: Maybe<string>; expired: boolean }
   interface Change { at: string; who: string; what: string; kind: string; name: string; keys: string[] }
+  interface Recording {
+    id: string; tenant: Maybe<string>; day: string; file: string; bytes: number; stored_at: string;
+    late_offset_ms: Maybe<number>; sha256: Maybe<string>;
+  }
+  interface Checksum { sha256: string; intact: Maybe<boolean> }
   interface Prompt { name: string; tenant: Maybe<string>; duration_ms: number }
 }

@@ -3,17 +3,22 @@
 use std::io::{self, Read};
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
+use machine::WallTime;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
+use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
 use object_store::path::Path;
-use object_store::{GetOptions, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, RetryConfig};
+use object_store::{
+    GetOptions, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, PutMode, PutPayload, RetryConfig,
+};
 use thiserror::Error;
 use ureq::http::Uri;
 
 use super::http::BlockingClient;
-use super::{Credentials, Store};
+use super::{Credentials, Object, Store};
 
 /// A bucket of an S3-compatible server.
 pub struct Bucket {
@@ -22,6 +27,8 @@ pub struct Bucket {
     single_deletes: AmazonS3,
     /// Empty, or ends with `/`.
     prefix: String,
+    /// Whether the server has rejected `If-None-Match` in a write.
+    lacks_conditions: AtomicBool,
 }
 
 /// The `s3` keys of `[recording]`.
@@ -91,7 +98,7 @@ impl Bucket {
         let client = builder.clone().build()?;
         let single_deletes =
             builder.with_credentials(client.credentials().clone()).with_disable_bulk_delete(true).build()?;
-        Ok(Bucket { client, single_deletes, prefix })
+        Ok(Bucket { client, single_deletes, prefix, lacks_conditions: AtomicBool::new(false) })
     }
 
     /// `Path::from` would escape the `~` in the names of parts.
@@ -102,22 +109,54 @@ impl Bucket {
     fn name<'a>(&self, path: &'a Path) -> &'a str {
         path.as_ref().strip_prefix(&self.prefix).unwrap_or_default()
     }
-}
 
-impl Store for Bucket {
-    fn put(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
-        let path = self.path(name)?;
-        if length <= UPLOAD_PART_BYTES {
-            wait(self.client.put(&path, read_exactly(body, length)?.into()))?;
-            return Ok(());
-        }
-        let mut upload = wait(self.client.put_multipart(&path))?;
-        let result = send_parts(&mut *upload, body, length);
+    /// Uploads a long object. `may_complete` is asked before the object appears.
+    fn put_in_parts(
+        &self,
+        name: &str,
+        body: &mut dyn Read,
+        length: u64,
+        may_complete: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut upload = wait(self.client.put_multipart(&self.path(name)?))?;
+        let result = send_parts(&mut *upload, body, length)
+            .and_then(|()| may_complete())
+            .and_then(|()| wait(upload.complete()));
         if result.is_err() {
             // If this fails too, only a lifecycle rule of the bucket frees the space.
             let _ = wait(upload.abort());
         }
-        result
+        result.map(drop)
+    }
+}
+
+impl Store for Bucket {
+    fn put(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
+        if length > UPLOAD_PART_BYTES {
+            return self.put_in_parts(name, body, length, || Ok(()));
+        }
+        wait(self.client.put(&self.path(name)?, read_exactly(body, length)?.into())).map(drop)
+    }
+
+    fn create(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
+        if length > UPLOAD_PART_BYTES {
+            // `object_store` can't make a multipart upload conditional.
+            return self.put_in_parts(name, body, length, || match self.length(name)? {
+                Some(_) => Err(io::ErrorKind::AlreadyExists.into()),
+                None => Ok(()),
+            });
+        }
+        let path = self.path(name)?;
+        let payload = PutPayload::from(read_exactly(body, length)?);
+        if !self.lacks_conditions.load(Ordering::Relaxed) {
+            match wait(self.client.put_opts(&path, payload.clone(), PutMode::Create.into())) {
+                Err(error) if is_unsupported(&error) => {}
+                result => return result.map(drop),
+            }
+        }
+        wait(self.client.put(&path, payload))?;
+        self.lacks_conditions.store(true, Ordering::Relaxed);
+        Ok(())
     }
 
     fn length(&self, name: &str) -> io::Result<Option<u64>> {
@@ -142,9 +181,35 @@ impl Store for Bucket {
         Ok(objects.chain(folders).collect())
     }
 
+    fn scan(&self, prefix: &str, after: &str, limit: usize) -> io::Result<Vec<Object>> {
+        let prefix = format!("{}{prefix}", self.prefix);
+        let offset = (!after.is_empty()).then(|| format!("{}{after}", self.prefix));
+        let mut options = PaginatedListOptions { offset, ..PaginatedListOptions::default() };
+        let mut objects = Vec::new();
+        loop {
+            let page = wait(self.client.list_paginated(Some(&prefix), options.clone()))?;
+            for object in page.result.objects {
+                let name = self.name(&object.location).to_owned();
+                if name.as_str() > after {
+                    let modified = WallTime(object.last_modified.timestamp_millis());
+                    objects.push(Object { name, length: object.size, modified });
+                }
+            }
+            options.page_token = page.page_token;
+            if objects.len() >= limit || options.page_token.is_none() {
+                objects.truncate(limit);
+                return Ok(objects);
+            }
+        }
+    }
+
     fn delete(&self, name: &str) -> io::Result<()> {
         match wait(self.single_deletes.delete(&self.path(name)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            // Some servers answer 409 for a locked object.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                Err(io::Error::new(io::ErrorKind::PermissionDenied, error))
+            }
             result => result,
         }
     }
@@ -192,8 +257,14 @@ fn send_parts(upload: &mut dyn MultipartUpload, body: &mut dyn Read, length: u64
         wait(upload.put_part(read_exactly(body, part)?.into()))?;
         left -= part;
     }
-    wait(upload.complete())?;
     Ok(())
+}
+
+/// Whether the server has answered 400 or 501, as those do that don't implement a header. `object_store` has the status only in
+/// its message.
+fn is_unsupported(error: &io::Error) -> bool {
+    let text = error.to_string();
+    text.contains("400 Bad Request") || text.contains("501 Not Implemented")
 }
 
 fn read_exactly(body: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {
@@ -207,6 +278,10 @@ fn wait<T>(request: impl Future<Output = object_store::Result<T>>) -> io::Result
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
     runtime.block_on(request).map_err(|error| match error {
         object_store::Error::NotFound { .. } => io::Error::new(io::ErrorKind::NotFound, error),
+        object_store::Error::AlreadyExists { .. } => io::Error::new(io::ErrorKind::AlreadyExists, error),
+        object_store::Error::PermissionDenied { .. } => {
+            io::Error::new(io::ErrorKind::PermissionDenied, error)
+        }
         _ => io::Error::other(error),
     })
 }

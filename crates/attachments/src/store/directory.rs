@@ -3,10 +3,13 @@
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Seek as _, SeekFrom};
 use std::ops::Range;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use super::{GET_BYTES_MAX, Store};
+use machine::WallTime;
+use tempfile::NamedTempFile;
+
+use super::{GET_BYTES_MAX, Object, Store, walk};
 use crate::names::{PARTS, PROBES, TEMPORARY};
 
 /// A directory. It is written only while it has the folder `.banyan`, which an empty mount point lacks.
@@ -36,10 +39,14 @@ impl Directory {
         );
         io::Error::new(io::ErrorKind::NotConnected, text)
     }
-}
 
-impl Store for Directory {
-    fn put(&self, name: &str, body: &mut dyn Read, _: u64) -> io::Result<()> {
+    /// Writes a temporary file, which `rename` gives its name.
+    fn write(
+        &self,
+        name: &str,
+        body: &mut dyn Read,
+        rename: fn(NamedTempFile, &Path) -> io::Result<File>,
+    ) -> io::Result<()> {
         if !self.is_mounted()? {
             return Err(self.not_mounted());
         }
@@ -53,12 +60,27 @@ impl Store for Directory {
         // Nodes may run as different users of one group.
         file.as_file().set_permissions(Permissions::from_mode(0o640))?;
         file.as_file().sync_data()?;
-        file.persist(&path).map_err(|error| error.error)?;
+        rename(file, &path)?;
         if !name.starts_with(PARTS) {
             // The other copies of the audio are deleted next. Some network file systems can't sync a folder.
             let _ = File::open(folder).and_then(|folder| folder.sync_all());
         }
         Ok(())
+    }
+}
+
+impl Store for Directory {
+    fn put(&self, name: &str, body: &mut dyn Read, _: u64) -> io::Result<()> {
+        self.write(name, body, |file, path| Ok(file.persist(path)?))
+    }
+
+    fn create(&self, name: &str, body: &mut dyn Read, _: u64) -> io::Result<()> {
+        self.write(name, body, |file, path| match file.persist_noclobber(path) {
+            Ok(file) => Ok(file),
+            Err(_) if path.try_exists()? => Err(io::ErrorKind::AlreadyExists.into()),
+            // Some network file systems have neither an exclusive rename nor hard links.
+            Err(failure) => Ok(failure.file.persist(path)?),
+        })
     }
 
     fn length(&self, name: &str) -> io::Result<Option<u64>> {
@@ -76,7 +98,12 @@ impl Store for Directory {
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in found(fs::read_dir(self.root.join(folder)))?.into_iter().flatten() {
+        let entries = match fs::read_dir(self.root.join(folder)) {
+            // A foreign file may have the name of a tenant's folder.
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory && !folder.is_empty() => None,
+            result => found(result)?,
+        };
+        for entry in entries.into_iter().flatten() {
             let entry = entry?;
             let end = if entry.file_type()?.is_dir() { "/" } else { "" };
             names.push(format!("{folder}{}{end}", entry.file_name().to_string_lossy()));
@@ -84,11 +111,19 @@ impl Store for Directory {
         Ok(names)
     }
 
+    fn scan(&self, prefix: &str, after: &str, limit: usize) -> io::Result<Vec<Object>> {
+        walk(self, prefix, after, limit, |name| {
+            let Some(metadata) = found(fs::metadata(self.root.join(name)))? else { return Ok(None) };
+            let ms = metadata.mtime().saturating_mul(1_000).saturating_add(metadata.mtime_nsec() / 1_000_000);
+            Ok(Some((metadata.len(), WallTime(ms))))
+        })
+    }
+
     fn delete(&self, name: &str) -> io::Result<()> {
         found(fs::remove_file(self.root.join(name)))?;
         // Empty folders go too. Those at the top stay while other calls write there.
         for folder in Path::new(name).ancestors().skip(1) {
-            let is_top = folder == Path::new("") || folder == Path::new(PARTS);
+            let is_top = ["", PARTS, PROBES].map(Path::new).contains(&folder);
             if is_top || fs::remove_dir(self.root.join(folder)).is_err() {
                 break;
             }

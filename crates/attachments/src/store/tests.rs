@@ -1,6 +1,6 @@
 //! The S3 client against a scripted server on loopback.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
@@ -10,6 +10,9 @@ use super::bucket::UPLOAD_PART_BYTES;
 use super::{Bucket, BucketError, BucketSettings, Credentials, Store as _};
 use crate::lock;
 
+/// The status and the body for a request's head.
+type Answer = fn(&str) -> (u16, &'static str);
+
 /// Answers each request by its head, which is in lower case.
 struct Server {
     address: SocketAddr,
@@ -18,7 +21,7 @@ struct Server {
 }
 
 impl Server {
-    fn start(answer: fn(&str) -> (u16, &'static str)) -> Server {
+    fn start(answer: Answer) -> Server {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
         let heads: Arc<Mutex<Vec<String>>> = Arc::default();
@@ -28,7 +31,11 @@ impl Server {
                 let head = read_request(&stream);
                 let (status, body) = answer(&head);
                 lock(&seen).push(head);
-                let fields = format!("ETag: \"1\"\r\nConnection: close\r\nContent-Length: {}", body.len());
+                let modified = "Last-Modified: Thu, 01 Jan 2026 00:00:00 GMT";
+                let fields = format!(
+                    "ETag: \"1\"\r\n{modified}\r\nConnection: close\r\nContent-Length: {}",
+                    body.len()
+                );
                 write!(stream, "HTTP/1.1 {status} S3\r\n{fields}\r\n\r\n{body}").expect("the client waits");
             }
         });
@@ -127,6 +134,60 @@ fn a_long_file_is_a_multipart_upload_that_is_aborted_if_it_fails() {
         "delete /calls/denied?uploadid=7",
     ];
     assert_eq!(server.requests(), expected);
+}
+
+#[test]
+fn a_new_file_does_not_replace_an_object() {
+    let server = Server::start(|head| match head {
+        _ if head.contains("if-none-match: *") => (412, "<Error><Code>PreconditionFailed</Code></Error>"),
+        _ if head.contains("?uploads") => (200, "<Result><UploadId>7</UploadId></Result>"),
+        _ => (200, ""),
+    });
+    for length in [1, UPLOAD_PART_BYTES + 1] {
+        let error = server.bucket("").create("name", &mut std::io::repeat(1), length).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::AlreadyExists, "{error}");
+    }
+    assert_eq!(server.requests().last().unwrap(), "delete /calls/name?uploadid=7");
+}
+
+#[test]
+fn a_server_without_conditional_writes_is_asked_for_them_once() {
+    let answers: [Answer; 2] = [
+        |head| (if head.contains("if-none-match") { 501 } else { 200 }, ""),
+        |head| (if head.contains("if-none-match") { 400 } else { 200 }, ""),
+    ];
+    for answer in answers {
+        let server = Server::start(answer);
+        let bucket = server.bucket("");
+        bucket.create("first", &mut &b"data"[..], 4).unwrap();
+        assert!(server.last_head().contains("content-length: 4"), "{}", server.last_head());
+        bucket.create("second", &mut &b"data"[..], 4).unwrap();
+        assert_eq!(server.requests().iter().filter(|request| request.ends_with("second")).count(), 1);
+    }
+}
+
+#[test]
+fn a_locked_object_is_permission_denied() {
+    let server = Server::start(|head| (if head.starts_with("delete /calls/a") { 403 } else { 409 }, ""));
+    for name in ["a", "b"] {
+        assert_eq!(server.bucket("").delete(name).unwrap_err().kind(), ErrorKind::PermissionDenied);
+    }
+}
+
+#[test]
+fn a_scan_starts_after_a_name_and_follows_pages_up_to_its_limit() {
+    const FIRST: &str = "<ListBucketResult><NextContinuationToken>2</NextContinuationToken><Contents><Key>own/d/b</Key>\
+        <Size>1</Size><LastModified>1970-01-01T00:00:07Z</LastModified></Contents></ListBucketResult>";
+    const SECOND: &str = "<ListBucketResult><NextContinuationToken>3</NextContinuationToken><Contents><Key>own/d/c/e</Key>\
+        <Size>5</Size><LastModified>1970-01-01T00:00:09Z</LastModified></Contents></ListBucketResult>";
+    let server =
+        Server::start(|head| (200, if head.contains("continuation-token=2") { SECOND } else { FIRST }));
+    let objects = server.bucket("own").scan("d/", "d/a", 2).unwrap();
+    let found: Vec<_> =
+        objects.iter().map(|object| (&*object.name, object.length, object.modified.0)).collect();
+    assert_eq!(found, [("d/b", 1, 7_000), ("d/c/e", 5, 9_000)]);
+    assert_eq!(server.requests()[0], "get /calls?list-type=2&prefix=own%2fd%2f&start-after=own%2fd%2fa");
+    assert_eq!(server.requests().len(), 2);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 // The address of each view, who may open it, and its place in the menu.
 
-import { isProvider, providerMay } from "../lib/api.js";
+import { client, isProvider, providerMay } from "../lib/api.js";
 
 /**
  * @typedef {object} Route
@@ -14,12 +14,15 @@ import { isProvider, providerMay } from "../lib/api.js";
 export function routes() {
   const [provider, admin] = [isProvider(), providerMay("admin")];
   const [calls, customers, routing, system] = ["Calls", provider ? "Customers" : "Service", "Routing", "System"];
+  const recordings = client.me.play_recordings || client.me.delete_recordings;
   return [
     { address: "overview", view: "overview", menu: ["", "Overview"] },
     { address: "calls", view: "calls", menu: [calls, "Live calls"] },
     { address: "calls/:id", view: "call" },
     { address: "records", view: "records", menu: [calls, "Past calls"] },
     { address: "records/:id", view: "call" },
+    { address: "recordings", view: "recordings", menu: [calls, "Recordings"], isAllowed: recordings },
+    { address: "recordings/:id", view: "recording" },
     { address: "why", view: "why", menu: [calls, provider ? "Why would it fail?" : "Check a trunk"] },
     { address: "usage", view: "usage", menu: [calls, "Usage"] },
     { address: "tenants", view: "customers", menu: [customers, "Customers"], isAllowed: provider },

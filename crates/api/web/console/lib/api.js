@@ -22,7 +22,7 @@ export class ApiError extends Error {
 
 export const client = {
   /** @type {Api.Identity} */
-  me: { name: "", kind: "", role: "read", tenant: null, csrf_token: null },
+  me: { name: "", kind: "", role: "read", tenant: null, csrf_token: null, play_recordings: false, delete_recordings: false },
   /** @type {(error: ApiError) => Promise<void>} Gets new credentials; then the request is repeated. */
   renew: (error) => Promise.reject(error),
   /** The node's clock less the browser's, in milliseconds. */

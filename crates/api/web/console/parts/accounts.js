@@ -1,9 +1,10 @@
 // What the views of users and tokens share.
 
+import { send } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { copyable } from "../lib/files.js";
 import { time } from "../lib/format.js";
-import { ask } from "./dialog.js";
+import { action, ask } from "./dialog.js";
 import { named } from "./resources.js";
 
 /** @type {import("./input.js").Input} */
@@ -16,11 +17,39 @@ export const ROLE = {
 /** @type {import("./input.js").Input} */
 export const TENANT = { key: "tenant", label: "Customer", names: "tenants", help: "Limits it to this customer's own things. Empty: the provider's staff." };
 
+/** @type {(account?: Api.Rights) => import("./input.js").Input[]} */
+export const rightInputs = (account) => [
+  { key: "play_recordings", label: "May play recordings", type: "checkbox", value: String(account?.play_recordings), help: "Also lists and downloads them." },
+  { key: "delete_recordings", label: "May delete recordings", type: "checkbox", value: String(account?.delete_recordings), help: "You can grant only a right that you have." },
+];
+
+/**
+ * The values of a new account's form. Rights that are not granted are left out, since a node of an older release rejects them.
+ * @param {Record<string, string>} values
+ */
+export const newAccount = ({ play_recordings, delete_recordings, tenant, ...rest }) => ({
+  ...rest,
+  tenant: tenant || null,
+  play_recordings: play_recordings ? true : undefined,
+  delete_recordings: delete_recordings ? true : undefined,
+});
+
+/** @type {(account: Api.Account, address: string) => HTMLElement} */
+export const rightsButton = (account, address) =>
+  action("Rights", () => ({
+    title: `The rights of ${account.name}`,
+    verb: "Save",
+    inputs: rightInputs(account),
+    done: "The rights are changed.",
+    submit: (values) => send("PATCH", address, { body: { play_recordings: !!values.play_recordings, delete_recordings: !!values.delete_recordings } }),
+  }));
+
 /** @type {import("./table.js").Column<Api.Account>[]} */
 export const ACCOUNT_COLUMNS = [
   ["Name", (it) => it.name],
   ["Role", (it) => it.role],
   ["Customer", (it) => named("tenants", it.tenant) ?? "all"],
+  ["Recordings", (account) => [account.play_recordings && "play", account.delete_recordings && "delete"].filter(Boolean).join(", "), "wide"],
   ["Created", (it) => time(it.made_at), "wide"],
 ];
 

@@ -1,14 +1,15 @@
 // One call, in progress or past, with its SIP messages.
 
-import { find, isProvider, may, request, send } from "../lib/api.js";
-import { badge, button, card, el, facts, fill, heading, link, notice, path } from "../lib/dom.js";
-import { downloadButton, save } from "../lib/files.js";
+import { find, isProvider, may, send } from "../lib/api.js";
+import { badge, card, el, facts, heading, link, notice, path } from "../lib/dom.js";
+import { downloadButton } from "../lib/files.js";
 import { duration, figure, money, time } from "../lib/format.js";
 import { DIRECTIONS, callButtons, recordingBadge, result } from "../parts/call-parts.js";
 import { action } from "../parts/dialog.js";
 import { ladder } from "../parts/ladder.js";
+import { recordingCards } from "../parts/recordings.js";
 import { named } from "../parts/resources.js";
-import { empty, failure, section } from "../parts/section.js";
+import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
 
 /** An event for a part that the recording lacks, in seconds. */
@@ -77,35 +78,6 @@ function mediaButtons({ id, from, to, recording }) {
   ];
 }
 
-/**
- * Each fetch of a recording is audited, so it takes a click.
- * @type {(id: string, page: Page) => HTMLElement}
- */
-function player(id, { signal }) {
-  const problem = el("div");
-  const play = button("Play recording", () => {
-    play.disabled = true;
-    fill(problem);
-    load().catch((error) => {
-      fill(problem, failure(error.status === 404 ? "The recording is not available. If the call has just ended, try again in a moment." : error));
-      play.disabled = false;
-      play.focus();
-    });
-  });
-  const controls = el("div", { class: "actions" }, play);
-  async function load() {
-    const file = await (await request("GET", path`recordings/${id}`, { signal })).blob();
-    if (signal.aborted) return;
-    const src = URL.createObjectURL(file);
-    signal.addEventListener("abort", () => URL.revokeObjectURL(src));
-    const onerror = () => fill(problem, failure("This browser can't play the recording here. Save it, and open the file."));
-    const audio = el("audio", { controls: true, autoplay: true, src, "aria-label": "Recording of the call", onerror });
-    fill(controls, audio, button("Save recording", () => save(`${id}.${file.type.includes("ogg") ? "ogg" : "wav"}`, file)));
-    audio.focus();
-  }
-  return el("div", { class: "stack" }, controls, problem);
-}
-
 /** @param {string} event */
 function gap(event) {
   const [from, to] = (GAP.exec(event) ?? []).slice(1).map((it) => Math.round(1000 * Number(it)));
@@ -143,7 +115,7 @@ function past(it, page) {
   return [
     it.warnings.map((text) => notice("note", text)),
     el("div", { class: "columns" }, card("Summary", summary), card("Price and quality", figures)),
-    it.events.includes("recorded") && card("Recording", player(it.id, page)),
+    it.events.includes("recorded") && recordingCards(page, { id: it.id }),
     it.attempts.length > 1 && card("Attempts", attempts),
   ];
 }

@@ -3,7 +3,7 @@
 import { get, send } from "../lib/api.js";
 import { badge, button, heading, path, redraw } from "../lib/dom.js";
 import { time } from "../lib/format.js";
-import { ACCOUNT_COLUMNS, ROLE, TENANT, showSecret } from "../parts/accounts.js";
+import { ACCOUNT_COLUMNS, ROLE, TENANT, newAccount, rightInputs, rightsButton, showSecret } from "../parts/accounts.js";
 import { action, ask } from "../parts/dialog.js";
 import { PAGE_ROWS, filters, list } from "../parts/list.js";
 
@@ -26,7 +26,7 @@ export default function view(page) {
       name: "Tokens",
       load,
       none: "There is no token yet.",
-      columns: [...ACCOUNT_COLUMNS, ["Expires", (it) => (it.expired ? badge("Expired", "bad") : (time(it.expires_at) ?? "never")), "wide"], ["", revoke]],
+      columns: [...ACCOUNT_COLUMNS, ["Expires", (it) => (it.expired ? badge("Expired", "bad") : (time(it.expires_at) ?? "never")), "wide"], ["", (token) => [rightsButton(token, path`tokens/${token.name}`), revoke(token)]]],
     }),
   ];
 }
@@ -35,8 +35,8 @@ async function add() {
   const token = await ask({
     title: "Add a token",
     verb: "Add",
-    inputs: [{ key: "name", label: "Name", required: true }, ROLE, TENANT, { key: "expires", label: "Expires", help: "A date, or a time span such as `90d`. Empty: never." }],
-    submit: (it) => send("POST", "tokens", { body: { ...it, tenant: it.tenant || null, expires: it.expires || null } }),
+    inputs: [{ key: "name", label: "Name", required: true }, ROLE, TENANT, { key: "expires", label: "Expires", help: "A date, or a time span such as `90d`. Empty: never." }, ...rightInputs()],
+    submit: (it) => send("POST", "tokens", { body: { ...newAccount(it), expires: it.expires || null } }),
   });
   if (!token) return;
   await showSecret(`The token ${token.name}`, token.secret);

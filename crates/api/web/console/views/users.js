@@ -2,7 +2,7 @@
 
 import { client, get, send } from "../lib/api.js";
 import { button, el, heading, path, redraw } from "../lib/dom.js";
-import { ACCOUNT_COLUMNS, ROLE, TENANT, showSecret } from "../parts/accounts.js";
+import { ACCOUNT_COLUMNS, ROLE, TENANT, newAccount, rightInputs, rightsButton, showSecret } from "../parts/accounts.js";
 import { action, ask } from "../parts/dialog.js";
 import { PAGE_ROWS, filters, list } from "../parts/list.js";
 
@@ -21,16 +21,17 @@ async function add() {
   const user = await ask({
     title: "Add a user",
     verb: "Add",
-    inputs: [{ key: "name", label: "Name", required: true, help: "Such as an e-mail address. A password is generated." }, ROLE, TENANT],
-    submit: (it) => send("POST", "users", { body: { ...it, tenant: it.tenant || null } }),
+    inputs: [{ key: "name", label: "Name", required: true, help: "Such as an e-mail address. A password is generated." }, ROLE, TENANT, ...rightInputs()],
+    submit: (it) => send("POST", "users", { body: newAccount(it) }),
   });
   if (!user) return;
   await showSecret(`The password of ${user.name}`, user.password);
   redraw();
 }
 
-/** @param {Api.Account} user */
-function buttons({ name, role }) {
+/** @param {Api.Account} account */
+function buttons(account) {
+  const { name, role } = account;
   if (client.me.kind === "user" && client.me.name === name) return el("span", { class: "quiet" }, "This is you");
   const address = path`users/${name}`;
   async function reset() {
@@ -44,6 +45,7 @@ function buttons({ name, role }) {
   }
   return [
     action("Change role", () => ({ title: `The role of ${name}`, inputs: [{ ...ROLE, value: role }], done: "The role is changed.", submit: (body) => send("PATCH", address, { body }) })),
+    rightsButton(account, address),
     button("Reset password", reset),
     action("Delete", () => ({ title: `Delete ${name}?`, isDangerous: true, done: `${name} is deleted.`, submit: () => send("DELETE", address) }), "risky"),
   ];

@@ -1,0 +1,145 @@
+//! GET /v1/recordings.
+
+use std::io;
+
+use attachments::{Cursor, ListFilter, ListedFile};
+use axum::extract::Query;
+use axum::response::Json;
+use cluster::Right;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::locate::{Locator, RecordingQuery};
+use super::storage::{Storage, unavailable};
+use crate::problem::Problem;
+use crate::rights::{self, Rights};
+use crate::time;
+
+/// Which recordings are wanted.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RecordingListQuery {
+    /// Those of this tenant; `_provider`: those without one
+    tenant: Option<String>,
+    /// Those of calls that began on the day of this time, in UTC, or later
+    since: Option<String>,
+    /// Those of calls that began on a day that starts before this time
+    until: Option<String>,
+    /// All files of the call with this id
+    id: Option<String>,
+    /// With `id`: the day on which the call began, as YYYY-MM-DD in UTC, if its CDR is gone
+    day: Option<String>,
+    /// `next` of the page before
+    after: Option<String>,
+    /// At most so many: 50 if left out, and 100 at most
+    limit: Option<usize>,
+}
+
+/// A file of a recording.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct RecordingRow {
+    /// The call's id
+    id: String,
+    /// The tenant that it was recorded for
+    tenant: Option<String>,
+    /// The day on which the call began, in UTC
+    day: String,
+    /// Its name in the folder DAY/TENANT of the storage
+    file: String,
+    bytes: u64,
+    /// When the storage has last written it
+    stored_at: String,
+    /// Of a late file: where its audio begins in the recording
+    late_offset_ms: Option<u64>,
+    /// The SHA-256 that was stored when it was written; none for a file of release 0.4 or earlier
+    sha256: Option<String>,
+}
+
+/// Files of recordings, newest first.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct RecordingList {
+    items: Vec<RecordingRow>,
+    /// The value of `after` for the next page. A page may be short or empty and still have one
+    next: Option<String>,
+}
+
+impl RecordingList {
+    pub(super) fn new(files: &[ListedFile], next: Option<&Cursor>) -> RecordingList {
+        let row = |ListedFile { file, modified, checksum }: &ListedFile| RecordingRow {
+            id: file.call().to_owned(),
+            tenant: file.tenant().map(str::to_owned),
+            day: file.day().to_owned(),
+            file: file.file_name().to_owned(),
+            bytes: file.length,
+            stored_at: modified.to_rfc3339(),
+            late_offset_ms: file.late_offset_ms(),
+            sha256: checksum.map(|checksum| checksum.to_string()),
+        };
+        RecordingList { items: files.iter().map(row).collect(), next: next.map(Cursor::encode) }
+    }
+}
+
+pub(crate) async fn list(
+    locator: Locator,
+    Query(query): Query<RecordingListQuery>,
+) -> Result<Json<RecordingList>, Problem> {
+    if !Rights::of(&locator.node, &locator.caller).delete_recordings {
+        rights::require(&locator.node, &locator.caller, Right::PlayRecordings)?;
+    }
+    let storage = Storage::of(&locator.node)?;
+    let (files, next) = match &query.id {
+        Some(id) => (files_of_call(&locator, &storage, id, &query).await?, None),
+        None => page(&locator, &storage, &query).await?,
+    };
+    // A directory that is not mounted looks empty.
+    if files.is_empty() && storage.is_failing() {
+        return Err(unavailable(io::Error::other("its last probe has failed")));
+    }
+    Ok(Json(RecordingList::new(&files, next.as_ref())))
+}
+
+async fn files_of_call(
+    locator: &Locator,
+    storage: &Storage,
+    id: &str,
+    query: &RecordingListQuery,
+) -> Result<Vec<ListedFile>, Problem> {
+    if query.since.is_some() || query.until.is_some() || query.after.is_some() {
+        return Err(Problem::bad("`id` selects one call: leave out `since`, `until` and `after`"));
+    }
+    let place = RecordingQuery { day: query.day.clone(), tenant: query.tenant.clone() };
+    let mut files = Vec::new();
+    for recording in locator.recordings(id, place, usize::MAX).await? {
+        files.extend(storage.run(move |playback| playback.files_of(&recording.name)).await?);
+    }
+    files.truncate(query.limit.unwrap_or(usize::MAX));
+    Ok(files)
+}
+
+async fn page(
+    locator: &Locator,
+    storage: &Storage,
+    query: &RecordingListQuery,
+) -> Result<(Vec<ListedFile>, Option<Cursor>), Problem> {
+    if query.day.is_some() {
+        return Err(Problem::bad("`day` needs `id`; `since` and `until` select the days of a list"));
+    }
+    let bound = |key: &str, text: Option<&str>| {
+        let wrong =
+            || Problem::bad(format!("`{key}` must be {}, or a time span back from now as 7d", time::LOOKS));
+        text.map(|text| time::read_past(text, locator.node.wall()).ok_or_else(wrong)).transpose()
+    };
+    let filter = ListFilter {
+        tenant: locator.folder(query.tenant.as_deref())?,
+        since: bound("since", query.since.as_deref())?,
+        until: bound("until", query.until.as_deref())?,
+    };
+    let wrong = || Problem::bad("`after` must be the `next` of an earlier page");
+    let after = query.after.as_deref().map(|text| Cursor::decode(text).ok_or_else(wrong)).transpose()?;
+    let limit = query.limit.unwrap_or(LIMIT_DEFAULT).clamp(1, LIMIT_MAX);
+    storage.run(move |playback| playback.list(&filter, after.as_ref(), limit)).await
+}
+
+const LIMIT_DEFAULT: usize = 50;
+/// The checksum of each file takes a request.
+const LIMIT_MAX: usize = 100;

@@ -1,0 +1,149 @@
+//! Finds the recordings of a call: by its CDR, or by a search of the storage.
+
+use attachments::{FindError, PROVIDER, StoredFile};
+use axum::Extension;
+use axum::extract::{FromRequestParts, Path, State};
+use axum::http::request::Parts;
+use call::CallId;
+use machine::WallTime;
+use node::NodeHandle;
+use serde::Deserialize;
+use serde_json::Value;
+use trunk::Name;
+use utoipa::ToSchema;
+
+use super::storage::{Storage, unavailable};
+use crate::access::Caller;
+use crate::cdrs;
+use crate::problem::Problem;
+
+/// Where to look for a recording. Other parameters are ignored, since players add their own.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(crate) struct RecordingQuery {
+    /// The day on which the call began, as YYYY-MM-DD in UTC. It narrows the search for a call whose CDR is gone
+    pub(super) day: Option<String>,
+    /// The tenant that it was recorded for, or `_provider`. It selects one of a call's recordings for several tenants
+    pub(super) tenant: Option<String>,
+}
+
+/// What a request needs to find the recordings that its client may see.
+pub(crate) struct Locator {
+    pub(super) node: NodeHandle,
+    pub(super) caller: Caller,
+    turns: cdrs::Turns,
+}
+
+impl FromRequestParts<NodeHandle> for Locator {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, node: &NodeHandle) -> Result<Locator, Problem> {
+        match (parts.extensions.get::<Caller>(), parts.extensions.get::<cdrs::Turns>()) {
+            (Some(caller), Some(turns)) => {
+                Ok(Locator { node: node.clone(), caller: caller.clone(), turns: turns.clone() })
+            }
+            _ => Err(Problem::internal("the request has not been authenticated")),
+        }
+    }
+}
+
+impl Locator {
+    /// The tenant's folder that a request is limited to, by its client or by its parameter.
+    pub(super) fn folder(&self, asked: Option<&str>) -> Result<Option<String>, Problem> {
+        match (&self.caller.tenant, asked) {
+            (Some(own), Some(asked)) if own.as_str() != asked => Err(Problem::forbidden(format!(
+                "{} is for the tenant {own} alone: leave `tenant` out",
+                self.caller.who
+            ))),
+            (Some(own), _) => Ok(Some(own.to_string())),
+            (None, Some(asked)) if asked != PROVIDER && Name::new(asked).is_err() => {
+                Err(Problem::bad(format!("`tenant` must be a tenant's name, or {PROVIDER}")))
+            }
+            (None, asked) => Ok(asked.map(str::to_owned)),
+        }
+    }
+
+    /// The file for a call's id, or with a name as in a list.
+    pub(super) async fn file(&self, id: &str, query: RecordingQuery) -> Result<StoredFile, Problem> {
+        let Some(call) = call_in_file_name(id) else {
+            return self.recordings(id, query, 1).await?.pop().ok_or_else(no_recording);
+        };
+        let mut names = Vec::new();
+        for recording in self.recordings(call, query, usize::MAX).await? {
+            names.push(recording.name.replace(recording.file_name(), id));
+        }
+        let found = Storage::of(&self.node)?.run(move |playback| playback.existing(names, 1)).await?;
+        found.into_iter().next().ok_or_else(no_recording)
+    }
+
+    /// The first file of each recording of a call, at most `limit`. The caller's tenant comes first.
+    pub(super) async fn recordings(
+        &self,
+        id: &str,
+        query: RecordingQuery,
+        limit: usize,
+    ) -> Result<Vec<StoredFile>, Problem> {
+        let storage = Storage::of(&self.node)?;
+        let folder = self.folder(query.tenant.as_deref())?;
+        if query.day.as_deref().is_some_and(|day| midnight(day).is_none()) {
+            return Err(Problem::bad("`day` must be a date such as 2026-03-01"));
+        }
+        let is_exact =
+            query.day.is_some() && query.tenant.is_some() && CallId::from_hex(id.as_bytes()).is_some();
+        if !is_exact {
+            let (turns, caller) = (Extension(self.turns.clone()), Extension(self.caller.clone()));
+            match cdrs::by_id(State(self.node.clone()), turns, caller, Path(id.to_owned())).await {
+                Ok(record) => {
+                    let names = names(&record.0, folder.as_deref()).unwrap_or_default();
+                    return storage.run(move |playback| playback.existing(names, limit)).await;
+                }
+                // A restore or the retention of records may have removed the CDR.
+                Err(problem) if problem.is_not_found() && self.node.has_call_ended(id) => {}
+                Err(problem) => return Err(problem),
+            }
+        }
+        let id = id.to_owned();
+        let search = storage.run(move |playback| {
+            Ok(playback.search_all(&id, folder.as_deref(), query.day.as_deref(), limit))
+        });
+        match search.await? {
+            Ok(found) => Ok(found),
+            Err(FindError::Incomplete(day)) => Err(Problem::not_found(format!(
+                "the call has no CDR, and no recording after {day}; for an earlier one, add ?day=YYYY-MM-DD"
+            ))),
+            Err(FindError::Store(error)) => Err(unavailable(error)),
+        }
+    }
+}
+
+pub(super) fn no_recording() -> Problem {
+    Problem::not_found("the call has no recording, or that is still being assembled")
+}
+
+/// The call's id, if the text is the name of one of its files.
+pub(super) fn call_in_file_name(text: &str) -> Option<&str> {
+    let (call, _) = text.split_once('.')?;
+    attachments::recording_of(&format!("2000-01-01/{PROVIDER}/{text}"))?;
+    Some(call)
+}
+
+/// The names that the call's recordings may have, in one tenant's folder or in all.
+fn names(record: &Value, folder: Option<&str>) -> Option<Vec<String>> {
+    let text = |key: &str| record.get(key).and_then(Value::as_str);
+    let day = midnight(text("started_at")?.get(..10)?)?;
+    let id = CallId::from_hex(text("id")?.as_bytes())?;
+    let mut folders = match folder {
+        Some(folder) => vec![folder],
+        None => ["tenant", "callee_tenant"].into_iter().filter_map(text).chain([PROVIDER]).collect(),
+    };
+    folders.dedup();
+    let in_folder =
+        |folder| ["wav", "opus"].map(|extension| call::recording_name(day, Some(folder), id, extension));
+    Some(folders.into_iter().flat_map(in_folder).collect())
+}
+
+/// The start of a day that is written as `YYYY-MM-DD`.
+fn midnight(day: &str) -> Option<WallTime> {
+    let mut numbers = day.split('-').map(|number| number.parse::<u16>().ok().map(i64::from));
+    let start = WallTime::midnight(numbers.next()??, numbers.next()??, numbers.next()??)?;
+    (start.to_rfc3339().get(..10) == Some(day)).then_some(start)
+}

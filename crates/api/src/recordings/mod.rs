@@ -1,0 +1,36 @@
+//! Lists, plays, verifies and deletes recordings. Each takes a right of its own; playing and deleting are audited.
+
+mod delete;
+mod list;
+mod locate;
+mod play;
+mod storage;
+
+use node::NodeHandle;
+use trunk::Resource;
+use trunk::settings::RecordingFormat;
+
+pub(crate) use delete::delete;
+pub(crate) use list::{RecordingList, RecordingListQuery, list};
+pub(crate) use locate::RecordingQuery;
+pub(crate) use play::{RecordingChecksum, checksum, get};
+
+/// A warning if one of these resources records to files, and this node has no storage for them.
+pub(crate) fn missing_storage_warning(node: &NodeHandle, resources: &[Resource]) -> Option<String> {
+    if node.config().recordings.is_some() {
+        return None;
+    }
+    resources.iter().find_map(|resource| {
+        let (name, settings) = match resource {
+            Resource::Trunk(trunk) => (&trunk.name, &trunk.settings),
+            Resource::Gateway(gateway) => (&gateway.name, &gateway.settings),
+            _ => return None,
+        };
+        (settings.recording.file != RecordingFormat::Off).then(|| {
+            format!(
+                "{} {name} has `recording.file`, but the node file has no [recording], so no file is written; add it on every node",
+                resource.kind()
+            )
+        })
+    })
+}

@@ -1,0 +1,143 @@
+//! GET /v1/recordings/{id}, and its checksum.
+
+use std::io;
+use std::ops::Range;
+use std::time::Duration;
+
+use attachments::{Checksum, StoredFile};
+use axum::body::Body;
+use axum::extract::{Path, Query};
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use axum::response::{AppendHeaders, IntoResponse as _, Json, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use cluster::Right;
+use serde::Serialize;
+use trunk::Name;
+use utoipa::ToSchema;
+
+use super::locate::{Locator, RecordingQuery};
+use super::storage::Storage;
+use crate::byte_range::{self, Selection};
+use crate::problem::Problem;
+use crate::rights;
+
+/// The checksum of a file as it is now.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct RecordingChecksum {
+    file: String,
+    tenant: Option<String>,
+    bytes: u64,
+    /// The SHA-256 of what the storage holds now
+    sha256: String,
+    /// The SHA-256 that was stored when the file was written, if any
+    stored_sha256: Option<String>,
+    /// Whether the two are equal; none without a stored one
+    intact: Option<bool>,
+}
+
+pub(crate) async fn get(
+    locator: Locator,
+    Path(id): Path<String>,
+    Query(query): Query<RecordingQuery>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    rights::require(&locator.node, &locator.caller, Right::PlayRecordings)?;
+    let file = locator.file(&id, query).await?;
+    let storage = Storage::of(&locator.node)?;
+    let name = file.name.clone();
+    let checksum = storage.run(move |playback| playback.stored_checksum(&name)).await?;
+    let selection = byte_range::select(&headers, file.length);
+    let tenant = file.tenant().and_then(|tenant| Name::new(tenant).ok());
+    // Otherwise a player that seeks would displace the other entries of the audit log.
+    if selection == Selection::Whole || !was_just_played(&locator, &id, tenant.as_ref()) {
+        locator.caller.note(&locator.node, PLAYED, "recording", &id, tenant.as_ref()).await;
+    }
+    Ok(respond(storage, file, checksum, selection))
+}
+
+/// GET /v1/recordings/{id}/checksum.
+pub(crate) async fn checksum(
+    locator: Locator,
+    Path(id): Path<String>,
+    Query(query): Query<RecordingQuery>,
+) -> Result<Json<RecordingChecksum>, Problem> {
+    rights::require(&locator.node, &locator.caller, Right::PlayRecordings)?;
+    let file = locator.file(&id, query).await?;
+    let storage = Storage::of(&locator.node)?;
+    let report = storage.run(move |playback| {
+        let stored = playback.stored_checksum(&file.name)?;
+        let calculated = playback.calculate_checksum(&file)?;
+        Ok(RecordingChecksum {
+            file: file.file_name().to_owned(),
+            tenant: file.tenant().map(str::to_owned),
+            bytes: file.length,
+            sha256: calculated.to_string(),
+            stored_sha256: stored.map(|stored| stored.to_string()),
+            intact: stored.map(|stored| stored == calculated),
+        })
+    });
+    Ok(Json(report.await?))
+}
+
+/// Whether the audit log has a recent entry for this client and this recording.
+fn was_just_played(Locator { node, caller, .. }: &Locator, id: &str, tenant: Option<&Name>) -> bool {
+    let now = node.wall();
+    node.cluster().read(|state| {
+        state.deeds().any(|(_, deed)| {
+            (0..AUDIT_INTERVAL_MS).contains(&(now.0 - deed.at.0))
+                && (deed.action(), deed.name.as_str(), deed.tenant.as_ref()) == (PLAYED, id, tenant)
+                && (&deed.who, deed.from) == (&caller.who, caller.from)
+        })
+    })
+}
+
+/// The file, or the range of it that the request asks for.
+fn respond(storage: Storage, file: StoredFile, checksum: Option<Checksum>, selection: Selection) -> Response {
+    let kind = if file.name.ends_with(".opus") { "audio/ogg" } else { "audio/wav" };
+    let mut headers = vec![(header::ACCEPT_RANGES, "bytes".to_owned())];
+    let (status, range) = match selection {
+        Selection::Whole => (StatusCode::OK, 0..file.length),
+        Selection::Part(range) => {
+            let text = format!("bytes {}-{}/{}", range.start, range.end - 1, file.length);
+            headers.push((header::CONTENT_RANGE, text));
+            (StatusCode::PARTIAL_CONTENT, range)
+        }
+        Selection::Unsatisfiable => {
+            headers.push((header::CONTENT_RANGE, format!("bytes */{}", file.length)));
+            let problem = Problem::unsatisfiable(format!("the recording has {} bytes", file.length));
+            return (AppendHeaders(headers), problem).into_response();
+        }
+    };
+    headers.push((header::CONTENT_TYPE, kind.to_owned()));
+    headers.push((header::CONTENT_LENGTH, (range.end - range.start).to_string()));
+    if let Some(Checksum(bytes)) = checksum {
+        // It is that of the whole file, also in a 206 (RFC 9530 §3).
+        headers
+            .push((HeaderName::from_static("repr-digest"), format!("sha-256=:{}:", STANDARD.encode(bytes))));
+    }
+    let pieces =
+        futures::stream::try_unfold(range, move |rest| next_piece(storage.clone(), file.clone(), rest));
+    (status, AppendHeaders(headers), Body::from_stream(pieces)).into_response()
+}
+
+/// The start of a range, and the rest of the range.
+async fn next_piece(
+    storage: Storage,
+    file: StoredFile,
+    range: Range<u64>,
+) -> io::Result<Option<(Vec<u8>, Range<u64>)>> {
+    if range.is_empty() {
+        return Ok(None);
+    }
+    let end = range.end.min(range.start + PIECE_BYTES);
+    let read =
+        storage.run_with_patience(PIECE_PATIENCE, move |playback| playback.read(&file, range.start..end));
+    Ok(Some((read.await?, end..range.end)))
+}
+
+const PLAYED: &str = "played";
+const AUDIT_INTERVAL_MS: i64 = 5 * 60_000;
+const PIECE_BYTES: u64 = 512 << 10;
+/// A response that has begun can only be broken off, so it waits longer.
+const PIECE_PATIENCE: Duration = Duration::from_secs(40);

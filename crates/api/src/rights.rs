@@ -1,0 +1,164 @@
+//! The rights to play and to delete recordings. They belong to a user or token, and no role includes them.
+
+use cluster::{Principal, Right};
+use node::NodeHandle;
+use serde::Serialize;
+use trunk::Name;
+use utoipa::ToSchema;
+
+use crate::access::{Caller, Credential};
+use crate::problem::Problem;
+use crate::resources::{decided, fenced};
+
+/// The rights of a user or token.
+#[derive(Clone, Copy, Debug, Serialize, ToSchema)]
+pub(crate) struct Rights {
+    /// Whether it may list, play and download recordings
+    pub(crate) play_recordings: bool,
+    /// Whether it may list and delete recordings
+    pub(crate) delete_recordings: bool,
+}
+
+impl Rights {
+    /// The rights that are stored in the cluster.
+    pub(crate) fn stored(state: &cluster::State, principal: &Principal) -> Rights {
+        Rights {
+            play_recordings: state.has_right(principal, Right::PlayRecordings),
+            delete_recordings: state.has_right(principal, Right::DeleteRecordings),
+        }
+    }
+
+    /// The rights of a client at this node, whose file may name it in `recording.playback`.
+    pub(crate) fn of(node: &NodeHandle, caller: &Caller) -> Rights {
+        let (kind, principal) = match &caller.credential {
+            Credential::Local | Credential::File => {
+                return Rights { play_recordings: true, delete_recordings: true };
+            }
+            Credential::Token(digest) => {
+                let find = |state: &cluster::State| {
+                    state.tokens().find(|token| token.digest == *digest).map(Principal::from)
+                };
+                ("token", node.cluster().read(find))
+            }
+            Credential::Session(digest) => {
+                let find = |state: &cluster::State| Some(Principal::from(state.users().session(digest)?.0));
+                ("user", node.cluster().read(find))
+            }
+        };
+        let Some(principal) = principal else {
+            return Rights { play_recordings: false, delete_recordings: false };
+        };
+        let mut rights = node.cluster().read(|state| Rights::stored(state, &principal));
+        rights.play_recordings |= node.config().playback.contains(&format!("{kind}:{}", caller.who));
+        rights
+    }
+
+    const fn has(self, right: Right) -> bool {
+        match right {
+            Right::PlayRecordings => self.play_recordings,
+            Right::DeleteRecordings => self.delete_recordings,
+        }
+    }
+}
+
+/// Fails unless the client has this right.
+pub(crate) fn require(node: &NodeHandle, caller: &Caller, right: Right) -> Result<(), Problem> {
+    if Rights::of(node, caller).has(right) {
+        return Ok(());
+    }
+    let kind = if matches!(caller.credential, Credential::Session(_)) { "user" } else { "token" };
+    let flag = key(right).replace('_', "-");
+    Err(Problem::forbidden(format!(
+        "this takes a right of its own: ask the operator for `banyan {kind} set {} --{flag}`",
+        caller.who
+    )))
+}
+
+/// Fails if a user has a right that the client lacks, since the client could sign in with a password that it sets.
+pub(crate) fn check_password_change(
+    node: &NodeHandle,
+    caller: &Caller,
+    user: &Principal,
+) -> Result<(), Problem> {
+    let own = Rights::of(node, caller);
+    let theirs = node.cluster().read(|state| Rights::stored(state, user));
+    match ALL.into_iter().find(|right| theirs.has(*right) && !own.has(*right)) {
+        None => Ok(()),
+        Some(right) => Err(Problem::forbidden(format!(
+            "the user has the right `{}`, and {} has not: withdraw it before you set the password",
+            key(right),
+            caller.who
+        ))),
+    }
+}
+
+/// The rights that a request grants or withdraws.
+pub(crate) struct RightsChange(Vec<(Right, bool)>);
+
+impl RightsChange {
+    /// Checks the request's fields for a user or token, or for a new one. A client grants only rights that it has.
+    pub(crate) async fn check(
+        node: &NodeHandle,
+        caller: &Caller,
+        principal: Option<&Principal>,
+        play_recordings: Option<bool>,
+        delete_recordings: Option<bool>,
+    ) -> Result<RightsChange, Problem> {
+        let own = Rights::of(node, caller);
+        let mut changes = Vec::new();
+        for (right, wanted) in ALL.into_iter().zip([play_recordings, delete_recordings]) {
+            let has_it = principal
+                .is_some_and(|principal| node.cluster().read(|state| state.has_right(principal, right)));
+            if wanted != Some(!has_it) {
+                continue;
+            }
+            if !has_it && !own.has(right) {
+                return Err(Problem::forbidden(format!(
+                    "`{}`: only who has this right can grant it; the token of http.token_file has it",
+                    key(right)
+                )));
+            }
+            changes.push((right, !has_it));
+        }
+        if !changes.is_empty() {
+            node.cluster().version_agreed().await;
+            if !node.cluster().read(|state| state.version().has_rights()) {
+                return Err(Problem::conflict(
+                    "a node runs an older program, which stores no rights: upgrade all nodes first, or use recording.playback",
+                ));
+            }
+        }
+        Ok(RightsChange(changes))
+    }
+
+    /// Commits the change, and adds it to the audit log.
+    pub(crate) async fn commit(
+        self,
+        node: &NodeHandle,
+        caller: &Caller,
+        principal: &Principal,
+        tenant: Option<&Name>,
+    ) -> Result<(), Problem> {
+        let (kind, name) = match principal {
+            Principal::User(name, _) => ("user", name.as_str()),
+            Principal::Token(name, _) => ("token", name.as_str()),
+        };
+        for (right, is_granted) in self.0 {
+            let outcome = decided(node.cluster().set_right(principal.clone(), right, is_granted)).await?;
+            outcome.ok_or_else(fenced)?.map_err(|why| Problem::not_found(why.to_string()))?;
+            let verb = if is_granted { "granted" } else { "withdrew" };
+            caller.note(node, &format!("{verb} {}", key(right)), kind, name, tenant).await;
+        }
+        Ok(())
+    }
+}
+
+/// A right's field in requests and responses.
+const fn key(right: Right) -> &'static str {
+    match right {
+        Right::PlayRecordings => "play_recordings",
+        Right::DeleteRecordings => "delete_recordings",
+    }
+}
+
+const ALL: [Right; 2] = [Right::PlayRecordings, Right::DeleteRecordings];

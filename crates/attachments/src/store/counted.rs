@@ -1,0 +1,63 @@
+//! Counts the responses of a storage, which tells a long task from a storage that hangs.
+
+use std::io::{self, Read};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::{Object, Store};
+
+/// A storage with the number of its successful requests.
+pub(crate) struct Counted {
+    store: Arc<dyn Store>,
+    responses: AtomicU64,
+}
+
+impl Counted {
+    pub fn new(store: Arc<dyn Store>) -> Counted {
+        Counted { store, responses: AtomicU64::new(0) }
+    }
+
+    pub fn responses(&self) -> u64 {
+        self.responses.load(Ordering::Relaxed)
+    }
+
+    fn count<T>(&self, result: io::Result<T>) -> io::Result<T> {
+        self.responses.fetch_add(result.is_ok().into(), Ordering::Relaxed);
+        result
+    }
+}
+
+impl Store for Counted {
+    fn put(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
+        self.count(self.store.put(name, body, length))
+    }
+
+    fn create(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
+        self.count(self.store.create(name, body, length))
+    }
+
+    fn length(&self, name: &str) -> io::Result<Option<u64>> {
+        self.count(self.store.length(name))
+    }
+
+    fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
+        self.count(self.store.get(name, range))
+    }
+
+    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        self.count(self.store.list(folder))
+    }
+
+    fn scan(&self, prefix: &str, after: &str, limit: usize) -> io::Result<Vec<Object>> {
+        self.count(self.store.scan(prefix, after, limit))
+    }
+
+    fn delete(&self, name: &str) -> io::Result<()> {
+        self.count(self.store.delete(name))
+    }
+
+    fn delete_all(&self, names: &[String]) -> io::Result<()> {
+        self.count(self.store.delete_all(names))
+    }
+}
