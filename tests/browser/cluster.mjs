@@ -26,12 +26,13 @@ export class Cluster {
   /** All nodes serve HTTP at one address, so that a browser sends each of them the same cookie. */
   url = (id) => `http://${NET}.1:${8080 + id}`;
 
-  async start(count) {
+  /** `more` is appended to each node file. */
+  async start(count, more = "") {
     const ids = Array.from({ length: count }, (_, at) => at + 1);
     this.write("token", TOKEN);
     this.write("cluster.key", "a".repeat(64));
     for (const id of ids) {
-      const file = this.write(`node-${id}.toml`, nodeFile(id, ids));
+      const file = this.write(`node-${id}.toml`, nodeFile(id, ids) + more);
       const stdio = ["ignore", "ignore", openSync(join(this.dir, `node-${id}.log`), "w")];
       this.nodes.set(id, spawn(BINARY, ["server", "--ends-with-parent", "--config", file], { cwd: this.dir, stdio }));
     }

@@ -7,6 +7,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::demo::DemoCommand;
 use crate::load::LoadCommand;
+use crate::recording::RightsArgs;
 use crate::report::Report;
 
 /// Banyan: a SIP trunk cluster whose calls survive.
@@ -80,7 +81,7 @@ pub enum Command {
         banyan get cdrs --trunk easycall-ams --limit 10 -o json\n  banyan get cdrs --number +31201234567 --since \
         2026-11-21\n  banyan get cdrs --after 120000 -o csv\n\nKinds: tenants, trunks, numbers, gateways, \
         flows, tariffs, regions, sinks, routes, schedules, emergency, cnam, stir, all (every resource), \
-        profiles, nodes, homes, registrations, refused, certificates, calls, cdrs, audit, balances"
+        profiles, nodes, homes, registrations, refused, certificates, calls, cdrs, recordings, audit, balances"
     )]
     Get(GetArgs),
     /// Print a trunk, gateway, number, sink or tenant with its defaults, and how it is doing
@@ -111,7 +112,7 @@ pub enum Command {
         after_help = "Example:\n  banyan delete number +31201234567\n  banyan delete numbers --trunk bakery --prefix +3120 --dry-run"
     )]
     Delete {
-        /// trunk, number, gateway, tenant, flow, tariff, region, sink, route or registration
+        /// trunk, number, gateway, tenant, flow, tariff, region, sink, route, registration or recording
         kind: String,
         /// Its name
         name: Option<String>,
@@ -150,6 +151,13 @@ pub enum Command {
     /// Upload, list and delete the audio that flows play
     #[command(subcommand, after_help = "Examples:\n  banyan prompt put welcome.wav\n  banyan prompt list")]
     Prompt(crate::prompt::PromptCommand),
+    /// Download, verify and delete recordings
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  banyan get recordings --tenant bakery --since 2026-11-21\n  banyan recording download \
+        0000010000000001 call.wav"
+    )]
+    Recording(crate::recording::RecordingCommand),
     /// Print the live calls of the whole cluster
     #[command(after_help = "Examples:\n  banyan calls\n  banyan calls --watch")]
     Calls {
@@ -333,10 +341,10 @@ pub struct GetArgs {
     #[arg(long, value_name = "SEQ")]
     pub after: Option<u64>,
     /// CDRs of calls that ended at this time or later, oldest first (1h, 2026-11, 2026-11-21, "2026-11-21 08:00" in UTC,
-    /// 2026-11-21T06:00:00+01:00)
+    /// 2026-11-21T06:00:00+01:00); recordings from its day on
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
-    /// CDRs of calls that ended before this time
+    /// CDRs of calls that ended before this time; recordings of the days that begin before it
     #[arg(long, value_name = "TIME")]
     pub until: Option<String>,
     /// At most so many. Of CDRs the first after --after or --since, else the newest
@@ -345,7 +353,7 @@ pub struct GetArgs {
     /// CDRs or numbers of this trunk
     #[arg(long, value_name = "NAME")]
     pub trunk: Option<String>,
-    /// CDRs or numbers of this tenant
+    /// CDRs, numbers or recordings of this tenant
     #[arg(long, value_name = "NAME")]
     pub tenant: Option<String>,
     /// Numbers that begin so, and blocks that have such a number
@@ -465,6 +473,8 @@ pub enum TokenCommand {
         /// When it ends: a time, or a time span as 90d; left out: when it is revoked
         #[arg(long, value_name = "TIME")]
         expires: Option<String>,
+        #[command(flatten)]
+        rights: RightsArgs,
         /// Output format
         #[arg(short, long, value_enum, default_value_t = Format::Table)]
         output: Format,
@@ -475,6 +485,19 @@ pub enum TokenCommand {
         /// Output format
         #[arg(short, long, value_enum, default_value_t = Format::Table)]
         output: Format,
+    },
+    /// Change a token's rights, on all nodes at once
+    #[command(
+        after_help = "Example:\n  banyan token set archive --play-recordings --delete-recordings=false"
+    )]
+    #[command(mut_group("rights", |group| group.required(true)))]
+    Set {
+        /// Its name
+        name: String,
+        #[command(flatten)]
+        rights: RightsArgs,
+        #[command(flatten)]
+        report: Report,
     },
     /// Revoke a token, on all nodes at once
     #[command(after_help = "Example:\n  banyan token revoke billing")]

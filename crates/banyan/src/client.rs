@@ -57,6 +57,19 @@ impl Client {
         self.read(self.fetch(path, Some(TIMEOUT)))
     }
 
+    /// GET of something that takes the node long.
+    pub fn get_slowly(&self, path: &str) -> Result<Value> {
+        self.finish(self.fetch(path, Some(SEARCH_MAX)))
+    }
+
+    /// GET of a file that may be larger than memory.
+    pub fn open(&self, path: &str) -> Result<ureq::http::Response<ureq::Body>> {
+        match self.fetch(path, Some(SEARCH_MAX)) {
+            Ok(answer) if answer.status().is_success() => Ok(answer),
+            other => Err(self.read(other).expect_err("only a successful response is read")),
+        }
+    }
+
     /// GET of something that may not be there.
     pub fn find(&self, path: &str) -> Result<Option<Value>> {
         match self.fetch(path, None) {

@@ -32,6 +32,7 @@ mod pay;
 mod plan;
 mod prompt;
 mod rate;
+mod recording;
 mod recordings;
 mod records;
 mod relay;
@@ -118,6 +119,7 @@ fn run(cli: Cli) -> Result {
             .map_err(|error| failure::Failure::No(format!("the manual can't be written: {error}"))),
         Command::Plan(args) => plan::plan(&args),
         Command::Prompt(command) => prompt::prompt(&client(), &command),
+        Command::Recording(command) => recording::recording(&client(), &command),
         Command::Trace(args) => trace::trace(&client(), &args),
         Command::Rate(args) => rate::rate(&client(), &args),
         Command::Pay(args) => pay::pay(&client(), &args),

@@ -217,6 +217,9 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
     if (args.prefix.is_some() || args.unassigned) && (kind.name != "numbers" || args.name.is_some()) {
         return Err(Failure::Usage("--prefix and --unassigned are for lists of numbers".to_owned()));
     }
+    if kind.name == "recordings" {
+        return crate::recording::list(client, args);
+    }
     if let Some(option) = filter(args, kind.name).filter(|_| kind.name != "cdrs" || args.name.is_some()) {
         return Err(Failure::Usage(format!("{option} is for lists of cdrs")));
     }
@@ -330,10 +333,10 @@ pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Resu
 /// `banyan delete`.
 pub fn delete(client: &Client, kind: &str, name: &str, binding: Option<&str>, report: Report) -> Result {
     let kind = kind_of(kind)?;
-    if !kind.is_resource && kind.name != "registrations" {
+    if !kind.is_resource && !["registrations", "recordings"].contains(&kind.name) {
         return Err(Failure::Usage(format!("{} can't be deleted", kind.name)));
     }
-    if binding.is_some() && kind.is_resource {
+    if binding.is_some() && kind.name != "registrations" {
         return Err(Failure::Usage("--binding is only for registrations".to_owned()));
     }
     let query = binding.map(|id| format!("?binding={}", escape(id))).unwrap_or_default();
@@ -668,6 +671,12 @@ pub const KINDS: &[Kind] = &[
             column("REASON", "reason"),
             column("EVENTS", "events"),
         ],
+    },
+    Kind {
+        name: "recordings",
+        singular: "recording",
+        is_resource: false,
+        columns: crate::recording::COLUMNS,
     },
     Kind {
         name: "balances",

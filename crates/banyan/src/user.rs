@@ -7,6 +7,7 @@ use crate::cli::{Format, Role};
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column};
+use crate::recording::RightsArgs;
 use crate::report::Report;
 use crate::resources::{column, escape};
 
@@ -28,6 +29,8 @@ pub enum UserCommand {
         #[arg(long)]
         password_stdin: bool,
         #[command(flatten)]
+        rights: RightsArgs,
+        #[command(flatten)]
         report: Report,
     },
     /// Print all users
@@ -37,9 +40,9 @@ pub enum UserCommand {
         #[arg(short, long, value_enum, default_value_t = Format::Table)]
         output: Format,
     },
-    /// Change a user's role or password; a new password ends the user's sessions
+    /// Change a user's role, rights or password; a new password ends the user's sessions
     #[command(after_help = "Example:\n  banyan user set anna@example.net --reset-password")]
-    #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
+    #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["play_recordings", "delete_recordings"]))]
     Set {
         /// The sign-in name
         name: String,
@@ -52,6 +55,8 @@ pub enum UserCommand {
         /// Read a new password from standard input
         #[arg(long, group = "change")]
         password_stdin: bool,
+        #[command(flatten)]
+        rights: RightsArgs,
         #[command(flatten)]
         report: Report,
     },
@@ -69,9 +74,10 @@ pub enum UserCommand {
 pub fn user(client: &Client, command: &UserCommand) -> Result {
     let path = |name: &str| format!("/v1/users/{}", escape(name));
     match command {
-        UserCommand::Create { name, role, tenant, password_stdin, report } => {
+        UserCommand::Create { name, role, tenant, password_stdin, rights, report } => {
             let password = read_password(*password_stdin)?;
-            let body = json!({"name": name, "role": role.word(), "tenant": tenant, "password": password});
+            let body = rights
+                .added_to(json!({"name": name, "role": role.word(), "tenant": tenant, "password": password}));
             print(
                 *report,
                 "created",
@@ -82,10 +88,10 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
             let answer = client.get("/v1/users")?;
             output::list("users", answer["items"].as_array().map_or(&[], Vec::as_slice), *output, COLUMNS)?;
         }
-        UserCommand::Set { name, role, reset_password, password_stdin, report } => {
+        UserCommand::Set { name, role, reset_password, password_stdin, rights, report } => {
             let (role, password) = (role.map(Role::word), read_password(*password_stdin)?);
             let body = json!({"role": role, "password": password, "reset_password": reset_password});
-            print(*report, "changed", &client.patch(&path(name), &body)?);
+            print(*report, "changed", &client.patch(&path(name), &rights.added_to(body))?);
         }
         UserCommand::Delete { name, report } => print(*report, "deleted", &client.delete(&path(name))?),
     }
@@ -103,5 +109,11 @@ fn print(report: Report, change: &str, user: &Value) {
     report.print(&format!("user/{name} {change}{}", password.unwrap_or_default()), user);
 }
 
-const COLUMNS: &[Column] =
-    &[column("NAME", "name"), column("ROLE", "role"), column("TENANT", "tenant"), column("MADE", "made_at")];
+const COLUMNS: &[Column] = &[
+    column("NAME", "name"),
+    column("ROLE", "role"),
+    column("TENANT", "tenant"),
+    column("MADE", "made_at"),
+    column("PLAY", "play_recordings"),
+    column("DELETE", "delete_recordings"),
+];

@@ -45,6 +45,7 @@ mod t30_identity;
 mod t30_libsrtp;
 mod t30_otlp;
 mod t30_prompts;
+mod t30_recording_management;
 mod t30_recording_outage;
 mod t30_recording_storage;
 mod t30_redirect;

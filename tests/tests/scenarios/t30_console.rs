@@ -27,3 +27,8 @@ pub(super) fn run(file: &str) {
 fn t30_a_provider_and_a_customer_work_in_the_console() {
     run("console.test.mjs");
 }
+
+#[test]
+fn t30_recordings_are_managed_in_the_console() {
+    run("recordings.test.mjs");
+}

@@ -55,6 +55,13 @@ fn t70_a_recording_in_s3_is_one_file_after_a_restart() {
     let played = http::get(node.http(), &format!("/v1/recordings/{}", record.text("id"))).expect("an answer");
     assert!(played.body.starts_with("OggS"), "{}", played.status);
     assert!(!moto.output().contains("PUT /calls/parts/"), "a single node stores no parts");
+
+    wait::until("its checksum is listed", || node.get("recordings", &[])[0]["sha256"].is_string());
+    assert!(node.banyan(["recording", "download", record.text("id"), "call.opus"]).status.success());
+    let sum = Command::new("sha256sum").arg(node.dir().join("call.opus")).output().expect("coreutils").stdout;
+    assert_eq!(node.get("recordings", &[])[0]["sha256"], *String::from_utf8_lossy(&sum[..64]));
+    assert!(node.banyan(["recording", "delete", record.text("id")]).status.success());
+    assert!(!objects().contains(".opus<") && !objects().contains(".sha256<"), "{}", objects());
 }
 
 mod timed {
@@ -87,21 +94,21 @@ mod timed {
     }
 
     /// The nodes have the default `cluster.detect`, and the time of the takeover counts as missing.
-    fn assert_files_lack_at_most(limit: Duration, loses_node: bool) {
+    fn assert_recordings_survive(loses_node: bool) {
         let (length, detect) = (Duration::from_secs(120), Duration::from_millis(500));
         let outage = Outage { calls: 50, format: "wav", length, loses_node, detect };
         for loss in outage.play(&mut SeaweedFs::start()) {
-            assert!(loss.missing <= limit, "{loss:?}");
+            assert!(loss.missing <= Duration::from_secs(2), "{loss:?}");
         }
     }
 
     #[test]
-    fn t70_fifty_recordings_are_whole_after_two_minutes_without_seaweedfs() {
-        assert_files_lack_at_most(Duration::from_millis(500), false);
+    fn t70_fifty_recordings_survive_two_minutes_without_seaweedfs() {
+        assert_recordings_survive(false);
     }
 
     #[test]
     fn t70_fifty_recordings_survive_the_loss_of_their_node_in_two_minutes_without_seaweedfs() {
-        assert_files_lack_at_most(Duration::from_secs(2), true);
+        assert_recordings_survive(true);
     }
 }

@@ -2,6 +2,7 @@
 
 mod bots;
 mod conversation;
+mod deletion;
 mod flows;
 mod lookups;
 mod orders;
