@@ -99,25 +99,12 @@ impl Playback {
         self.keep_existing(names, limit)
     }
 
-    /// The first result of [`Playback::search_all`].
-    ///
-    /// # Errors
-    /// As there.
-    pub fn search(
-        &self,
-        call: &str,
-        tenant: Option<&str>,
-        day: Option<&str>,
-    ) -> Result<Option<StoredFile>, FindError> {
-        Ok(self.search_all(call, tenant, day, 1)?.pop())
-    }
-
     /// Searches for at most `limit` recordings of a call that has no CDR, from the newest day back. `tenant` and `day`
     /// (`YYYY-MM-DD`) narrow the search.
     ///
     /// # Errors
     /// The storage fails, or is too large to search without a `day`.
-    pub fn search_all(
+    pub fn search(
         &self,
         call: &str,
         tenant: Option<&str>,

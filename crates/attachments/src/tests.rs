@@ -432,7 +432,9 @@ fn a_search_keeps_to_its_tenant_and_needs_a_day_in_a_large_storage() {
     let disk = TempDir::new().unwrap();
     let node = Node::single(&disk, 100);
     node.store.put(NAME, &mut &b"RIFF"[..], 4).unwrap();
-    let search = |tenant, day| node.recordings.playback().search("00000000000000a1", tenant, day);
+    let search = |tenant, day| {
+        node.recordings.playback().search("00000000000000a1", tenant, day, 1).map(|mut files| files.pop())
+    };
     assert_eq!(search(None, None).unwrap().unwrap().tenant(), Some("shop"));
     assert_eq!(search(Some("shop"), None).unwrap().unwrap().name, NAME);
     assert_eq!(search(Some("other"), None).unwrap(), None);

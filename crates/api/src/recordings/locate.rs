@@ -102,9 +102,8 @@ impl Locator {
             }
         }
         let id = id.to_owned();
-        let search = storage.run(move |playback| {
-            Ok(playback.search_all(&id, folder.as_deref(), query.day.as_deref(), limit))
-        });
+        let search = storage
+            .run(move |playback| Ok(playback.search(&id, folder.as_deref(), query.day.as_deref(), limit)));
         match search.await? {
             Ok(found) => Ok(found),
             Err(FindError::Incomplete(day)) => Err(Problem::not_found(format!(
