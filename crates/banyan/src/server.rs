@@ -324,7 +324,7 @@ pub fn load(path: &Path) -> Result<NodeFile> {
 }
 
 /// Log levels of libraries. `sinks` logs sink errors itself.
-const LIBRARIES: &str = "ractor=warn,openraft=error,rskafka=off,rsasl=off";
+const LIBRARIES: &str = "ractor=warn,openraft=error,rskafka=off,rsasl=off,object_store=warn";
 
 fn start_logging(file: &NodeFile) {
     use tracing_subscriber::EnvFilter;
