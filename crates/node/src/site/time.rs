@@ -70,10 +70,11 @@ impl Timekeeper {
         }
     }
 
-    /// Whether this lead over the majority may come from delayed reports in the first reading, which later ones correct.
+    /// Whether this lead over the majority may come from the log before the first reading, or from delayed reports in that
+    /// reading. Later ones correct it.
     pub(super) fn may_be_delay(&self, now: Instant, lead_ms: i64) -> bool {
         (1..=DELAY_MS_MAX).contains(&lead_ms)
-            && self.first_read_at.is_some_and(|at| now.since(at) < 3 * STEP_AFTER)
+            && self.first_read_at.is_none_or(|at| now.since(at) < 3 * STEP_AFTER)
     }
 
     /// The time of the majority, if there are other nodes and it was ever known.
@@ -247,6 +248,16 @@ mod tests {
         assert_eq!(keeper.date(at(1_000), WallTime(103_001)), WallTime(101_000));
         keeper.follow(at(1_000), Majority::Alone);
         assert_eq!(keeper.date(at(1_000), WallTime(7)), WallTime(7));
+    }
+
+    #[test]
+    fn a_lead_of_seconds_is_not_reported_until_the_clocks_have_been_read_for_a_while() {
+        let mut keeper = Timekeeper::default();
+        assert!(keeper.may_be_delay(at(0), 5_000));
+        assert!(!keeper.may_be_delay(at(0), 60_000));
+        keeper.follow(at(1_000), agreed(100_000));
+        assert!(keeper.may_be_delay(at(6_999), 5_000));
+        assert!(!keeper.may_be_delay(at(7_000), 5_000));
     }
 
     #[test]
