@@ -10,6 +10,7 @@ use ogg::{PacketWriteEndInfo, PacketWriter};
 use crate::audio::{Audio, FRAME_BYTES, Source, Span, WAVE_HEADER_BYTES};
 use crate::checksum::{Checksum, HashingReader};
 use crate::erasure;
+use crate::frame_set::FrameSet;
 use crate::names::{final_name, folder_of, late_name, span_of};
 use crate::spool::{Segment, Spool};
 use crate::store::Store;
@@ -140,11 +141,15 @@ impl Assembly<'_> {
         } else {
             self.store.get(self.name, Some(0..length.min(HEAD_BYTES)))?
         };
-        let present = read_ranges(&head);
-        let is_present = |span: &Span| {
-            present.iter().any(|range| range.start <= span.frames.start && span.frames.end <= range.end)
-        };
-        let missing: Vec<Span> = spans.iter().filter(|span| !is_present(span)).cloned().collect();
+        let mut present = FrameSet::default();
+        present.extend(read_ranges(&head));
+        let mut missing = Vec::new();
+        for span in spans {
+            for frames in present.missing(&span.frames) {
+                present.insert(frames.clone());
+                missing.push(Span { frames, source: span.source.clone() });
+            }
+        }
         let frames: u64 = missing.iter().map(|span| span.frames.end - span.frames.start).sum();
         if frames < LATE_FRAMES_MIN {
             return Ok(());

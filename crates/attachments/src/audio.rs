@@ -10,7 +10,7 @@ use crate::names::span_of;
 use crate::spool::{Segment, Spool};
 use crate::store::Store;
 
-/// Consecutive frames, and where they are.
+/// Consecutive frames, and where they are. Their source may have more.
 #[derive(Clone)]
 pub(crate) struct Span {
     pub frames: Range<u64>,
@@ -56,8 +56,14 @@ impl Span {
     /// Its audio, which is shorter or longer than it should be if its source is damaged.
     pub fn read(&self, store: &dyn Store, spool: &dyn Spool) -> io::Result<Vec<u8>> {
         match &self.source {
-            Source::Part(name) => store.get(name, None),
-            Source::Segment(segment) => segment.read(spool),
+            Source::Part(name) => {
+                let mut bytes = store.get(name, None)?;
+                let skipped =
+                    span_of(name).map_or(0, |(offset, _)| (self.frames.start - offset) * FRAME_BYTES);
+                bytes.drain(..bytes.len().min(skipped as usize));
+                Ok(bytes)
+            }
+            Source::Segment(segment) => segment.read_frames(spool, &self.frames),
             Source::Wave(name) => {
                 let position = |frame: u64| WAVE_HEADER_BYTES + frame * FRAME_BYTES;
                 store.get(name, Some(position(self.frames.start)..position(self.frames.end)))

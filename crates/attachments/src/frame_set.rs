@@ -20,14 +20,20 @@ impl FrameSet {
     }
 
     pub fn contains(&self, frames: &Range<u64>) -> bool {
-        self.first_missing(frames).is_none()
+        self.missing(frames).is_empty()
     }
 
-    /// The first of these frames that is not in the set.
-    pub fn first_missing(&self, frames: &Range<u64>) -> Option<u64> {
-        let around_start = self.0.iter().find(|range| range.contains(&frames.start));
-        let frame = around_start.map_or(frames.start, |range| range.end);
-        (frame < frames.end).then_some(frame)
+    /// Those of these frames that are not in the set.
+    pub fn missing(&self, frames: &Range<u64>) -> Vec<Range<u64>> {
+        let mut missing = Vec::new();
+        let mut start = frames.start;
+        for range in &self.0 {
+            missing.push(start..range.start.min(frames.end));
+            start = start.max(range.end);
+        }
+        missing.push(start..frames.end);
+        missing.retain(|range| !range.is_empty());
+        missing
     }
 
     pub fn ranges(&self) -> &[Range<u64>] {
@@ -53,6 +59,6 @@ mod tests {
         set.extend([20..30, 0..5, 40..50, 5..8, 7..7, 25..45, 60..61]);
         assert_eq!(set.ranges(), [0..8, 20..50, 60..61]);
         assert!(set.contains(&(29..41)));
-        assert_eq!([7..21, 8..21].map(|frames| set.first_missing(&frames)), [Some(8), Some(8)]);
+        assert_eq!(set.missing(&(7..70)), [8..20, 50..60, 61..70]);
     }
 }

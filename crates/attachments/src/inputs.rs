@@ -1,6 +1,7 @@
 //! The audio that the relay has handed over and that is not in the spool yet, and the events for its calls.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -163,9 +164,7 @@ impl Inputs {
     pub fn spooled(&mut self, number: u64, offset: u64, frames: u64) {
         let Some(input) = self.all.get_mut(&number) else { return };
         if offset > input.end + GAP_MIN {
-            let gap =
-                AttachmentEvent::Gap((input.end / FRAMES_PER_MS) as u32, (offset / FRAMES_PER_MS) as u32);
-            self.events.push((input.feedback.clone(), gap));
+            self.events.push((input.feedback.clone(), gap(input.end..offset)));
         }
         input.end = offset + frames;
         input.is_failure_reported = false;
@@ -180,6 +179,14 @@ impl Inputs {
             self.events.push((input.feedback.clone(), FAILED));
         }
         is_new
+    }
+
+    /// Notes that frames have disappeared from the spool. They are a gap unless a second node `has_copy`.
+    pub fn torn(&mut self, number: u64, frames: Range<u64>, has_copy: bool) {
+        self.lost_frames += frames.end - frames.start;
+        if !has_copy && let Some(input) = self.all.get(&number) {
+            self.events.push((input.feedback.clone(), gap(frames)));
+        }
     }
 
     /// Forgets an input after its last batch.
@@ -217,6 +224,10 @@ impl Inputs {
     pub fn take_events(&mut self) -> Vec<(Arc<dyn Feedback>, AttachmentEvent)> {
         std::mem::take(&mut self.events)
     }
+}
+
+const fn gap(frames: Range<u64>) -> AttachmentEvent {
+    AttachmentEvent::Gap((frames.start / FRAMES_PER_MS) as u32, (frames.end / FRAMES_PER_MS) as u32)
 }
 
 /// Ends a call that requires its recording.

@@ -20,8 +20,8 @@ use crate::names::call_of;
 pub trait Spool: Send + Sync {
     /// The name and the length of each file.
     fn list(&self) -> io::Result<Vec<(String, u64)>>;
-    /// Appends to a file, which is created if need be.
-    fn append(&self, file: &str, bytes: &[u8]) -> io::Result<()>;
+    /// Appends to a file, which is created if need be. It is `InvalidData` if the file does not have this `length` before.
+    fn append(&self, file: &str, length: u64, bytes: &[u8]) -> io::Result<()>;
     /// A range of a file, or as much of it as there is.
     fn read(&self, file: &str, range: Range<u64>) -> io::Result<Vec<u8>>;
     /// Deletes a file.
@@ -63,13 +63,13 @@ impl Spool for SpoolDirectory {
         Ok(files)
     }
 
-    fn append(&self, file: &str, bytes: &[u8]) -> io::Result<()> {
-        OpenOptions::new()
-            .create(true)
-            .append(true)
-            .mode(0o600)
-            .open(self.path.join(file))?
-            .write_all(bytes)?;
+    fn append(&self, file: &str, length: u64, bytes: &[u8]) -> io::Result<()> {
+        let mut opened =
+            OpenOptions::new().create(true).append(true).mode(0o600).open(self.path.join(file))?;
+        if opened.metadata()?.len() != length {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        opened.write_all(bytes)?;
         lock(&self.unsynced).insert(file.to_owned());
         Ok(())
     }
@@ -185,10 +185,14 @@ impl Segment {
         !self.is_sealed && self.end() == offset && self.frames < Segment::FRAMES_MAX
     }
 
-    /// Appends whole frames. After a failure it is sealed, and its file is deleted if it has no frames.
+    /// Appends whole frames. After a failure it is sealed, and its file is deleted if it has no frames. If that file was deleted
+    /// or cut, the error is `InvalidData`, and the segment is shortened to what is left.
     pub fn append(&mut self, spool: &dyn Spool, bytes: &[u8]) -> io::Result<()> {
-        if let Err(error) = spool.append(&self.file, bytes) {
+        if let Err(error) = spool.append(&self.file, self.bytes(), bytes) {
             self.is_sealed = true;
+            if error.kind() == io::ErrorKind::InvalidData {
+                self.frames = self.intact_part(spool).map_or(0, |intact| intact.frames);
+            }
             if self.frames == 0 {
                 self.remove(spool);
             }
@@ -225,7 +229,7 @@ impl Segment {
         if frames < self.frames {
             tracing::error!(
                 file = self.file,
-                "a file of the spool was deleted or cut; only a second node can add its audio"
+                "a file of the spool was deleted or cut; only another node can replace its audio"
             );
         }
         Ok(Segment { frames, ..self.clone() })

@@ -274,6 +274,20 @@ fn a_restart_continues_with_a_torn_spool_and_ignores_foreign_files() {
 }
 
 #[test]
+fn a_segment_that_is_cut_during_the_call_leaves_a_reported_gap() {
+    let disk = TempDir::new().unwrap();
+    let mut node = Node::single(&disk, 100);
+    let call = node.open(NAME, 0);
+    node.record(&*call, 0..4);
+    fs::File::options().write(true).open(&node.segments()[0]).unwrap().set_len(PART * 4).unwrap();
+    node.record(&*call, 4..6);
+    node.hang_up(call);
+    assert_eq!(node.file(), [1, 0, 0, 0, 5, 6]);
+    assert_eq!(node.events(), [AttachmentEvent::Gap(400, 1_600)]);
+    assert_eq!(node.recordings.status().lost, Duration::from_millis(1_200));
+}
+
+#[test]
 fn the_queue_of_ended_calls_outlasts_a_restart() {
     let disk = TempDir::new().unwrap();
     let mut node = Node::single(&disk, 100);
@@ -358,6 +372,25 @@ fn any_node_keeps_the_parts_that_an_opus_file_lacks_and_drops_those_that_it_has(
 }
 
 #[test]
+fn a_late_opus_file_has_only_the_frames_that_the_first_lacks() {
+    let disk = TempDir::new().unwrap();
+    let folder = disk.path().join("store/parts/2026-03-01~shop~00000000000000a1.opus");
+    let files_after_one_part_of = |frames: u64| {
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join(format!("000000000000-{frames}")), [1, 0].repeat(2 * frames as usize)).unwrap();
+        let mut node = Node::single(&disk, 100);
+        node.has_call_ended = true;
+        node.run_for(60);
+        let mut files = node.store.list("2026-03-01/shop/").unwrap();
+        files.sort();
+        files.iter().map(|name| name.replace("2026-03-01/shop/00000000000000a1", "")).collect::<Vec<_>>()
+    };
+    assert_eq!(files_after_one_part_of(20_000), [".opus"]);
+    assert_eq!(files_after_one_part_of(21_600), [".opus"]);
+    assert_eq!(files_after_one_part_of(36_000), [".late-000000020000.opus", ".opus"]);
+}
+
+#[test]
 fn a_storage_that_hangs_takes_a_fixed_number_of_jobs_and_is_reported() {
     let disk = TempDir::new().unwrap();
     let mut node = Node::start(&disk, 1, "store", &[2], 1_000);
@@ -395,6 +428,7 @@ fn nothing_is_written_to_an_empty_mount_point() {
     node.run_for(5);
     assert!(node.problems().contains("not mounted"), "{}", node.problems());
     assert_eq!(fs::read_dir(&node.root).unwrap().count(), 0);
+    assert!(node.store.length(NAME).is_err() && node.store.list("").is_err(), "nothing counts as deleted");
 
     fs::rename(&share, &node.root).unwrap();
     node.run_for(2);

@@ -29,8 +29,11 @@ impl Spool for MemorySpool {
         Ok(lock(&self.files).iter().map(|(name, bytes)| (name.clone(), bytes.len() as u64)).collect())
     }
 
-    fn append(&self, file: &str, bytes: &[u8]) -> io::Result<()> {
-        lock(&self.files).entry(file.to_owned()).or_default().extend_from_slice(bytes);
+    fn append(&self, file: &str, length: u64, bytes: &[u8]) -> io::Result<()> {
+        let mut files = lock(&self.files);
+        let content = files.entry(file.to_owned()).or_default();
+        assert_eq!(content.len() as u64, length, "the length of {file}");
+        content.extend_from_slice(bytes);
         Ok(())
     }
 

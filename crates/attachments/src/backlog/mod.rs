@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use machine::Instant;
 
+use crate::audio::FRAME_BYTES;
 use crate::frame_set::FrameSet;
 use crate::job::{Lane, Work};
 use crate::names::call_of;
@@ -117,6 +118,10 @@ impl Backlog {
         self.capacity = limit.min(self.used.saturating_add(room));
     }
 
+    pub const fn has_second(&self) -> bool {
+        self.has_second
+    }
+
     pub const fn set_has_second(&mut self, has_second: bool) {
         self.has_second = has_second;
     }
@@ -172,11 +177,17 @@ impl Backlog {
         Some(Segment::new(None, recording, offset, self.last_segment))
     }
 
-    /// Takes the segment back, after it has grown by `bytes`.
-    pub fn end_append(&mut self, recording: &str, segment: Segment, bytes: u64) {
+    /// Takes the segment back, which ended at `old_end` before. It is shorter now if its file was torn.
+    pub fn end_append(&mut self, recording: &str, segment: Segment, old_end: u64) {
         let policy = self.parts_policy();
         let Some(entry) = self.entries.get_mut(recording) else { return };
-        self.used += bytes;
+        self.used = self.used + segment.end() * FRAME_BYTES - old_end * FRAME_BYTES;
+        if segment.end() < old_end {
+            self.torn.insert(recording.to_owned());
+        }
+        if segment.frames == 0 {
+            return;
+        }
         entry.end = entry.end.max(segment.end());
         entry.segments.push_back(segment);
         if policy.stores_parts(entry) && entry.activity == Activity::Idle && entry.failures == 0 {
@@ -338,7 +349,11 @@ impl Backlog {
 
     /// The number of ended calls without a file, and how long the first of them has waited.
     pub fn waiting(&self, now: Instant) -> (u64, Duration) {
-        let ends = || self.entries.values().filter_map(|entry| entry.ended_at);
+        // Parts that a probe has found are most likely about to be assembled by their own node.
+        let is_own = |entry: &&Entry| {
+            entry.grace < LEFTOVER_GRACE || entry.activity != Activity::Idle || entry.failures > 0
+        };
+        let ends = || self.entries.values().filter(is_own).filter_map(|entry| entry.ended_at);
         (ends().count() as u64, ends().min().map_or(Duration::ZERO, |first| now.since(first)))
     }
 

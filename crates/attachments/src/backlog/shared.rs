@@ -41,7 +41,12 @@ impl Backlog {
         self.entries.get(recording).is_some_and(|entry| entry.failures > 0)
     }
 
-    /// Whether an upload has found a segment of this recording shorter than it was written.
+    /// Whether a segment of this recording was found shorter than it was written.
+    pub fn is_torn(&self, recording: &str) -> bool {
+        self.torn.contains(recording)
+    }
+
+    /// The same, for the last time.
     pub fn take_torn(&mut self, recording: &str) -> bool {
         self.torn.remove(recording)
     }

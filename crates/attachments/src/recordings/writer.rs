@@ -102,10 +102,14 @@ impl Recordings {
     ) {
         let segment = replication.begin_copy(now, &lock(&self.queues).backlog, owner, recording, chunk);
         let Some(mut segment) = segment else { return };
-        if let Err(error) = segment.append(&*self.spool, &chunk.bytes) {
+        // What a torn copy lacks is sent again after the next renewal.
+        if let Err(error) = segment.append(&*self.spool, &chunk.bytes)
+            && error.kind() != io::ErrorKind::InvalidData
+        {
+            replication.pause_copies(now);
             tracing::warn!(node = owner.node, %error, "the copy of another node's audio can't be spooled; check node.data_dir");
         }
-        replication.end_copy(now, owner, recording, segment);
+        replication.end_copy(owner, recording, segment);
     }
 
     fn spool_inputs(&self, now: Instant, replication: &mut Replication) {
@@ -135,7 +139,7 @@ impl Recordings {
     fn spool_batch(&self, replication: &mut Replication, batch: &Batch) {
         for (offset, samples) in &batch.parts {
             let frames = samples.len() as u64 / 2;
-            match self.append(&batch.recording, *offset, samples) {
+            match self.append(batch, *offset, samples) {
                 Ok(()) => {
                     replication.appended(&batch.recording, *offset);
                     lock(&self.inputs).spooled(batch.input, *offset, frames);
@@ -158,16 +162,30 @@ impl Recordings {
         }
     }
 
-    fn append(&self, recording: &str, offset: u64, samples: &[i16]) -> io::Result<()> {
+    fn append(&self, batch: &Batch, offset: u64, samples: &[i16]) -> io::Result<()> {
         let mut bytes: Vec<u8> = samples.iter().flat_map(|sample| sample.to_le_bytes()).collect();
-        let length = bytes.len() as u64 / FRAME_BYTES * FRAME_BYTES;
-        bytes.truncate(length as usize);
-        let segment = lock(&self.queues).backlog.begin_append(recording, offset, length);
+        bytes.truncate(bytes.len() - bytes.len() % FRAME_BYTES as usize);
+        match self.append_to_segment(batch, offset, &bytes) {
+            // The torn segment is sealed now, so a new one begins.
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                self.append_to_segment(batch, offset, &bytes)
+            }
+            result => result,
+        }
+    }
+
+    fn append_to_segment(&self, batch: &Batch, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let segment = lock(&self.queues).backlog.begin_append(&batch.recording, offset, bytes.len() as u64);
         let mut segment = segment.ok_or_else(|| io::Error::other("the spool is full"))?;
-        let result = segment.append(&*self.spool, &bytes);
-        if segment.frames > 0 {
-            let added = if result.is_ok() { length } else { 0 };
-            lock(&self.queues).backlog.end_append(recording, segment, added);
+        let before = segment.range();
+        let result = segment.append(&*self.spool, bytes);
+        let torn = segment.end()..before.end;
+        let mut queues = lock(&self.queues);
+        queues.backlog.end_append(&batch.recording, segment, before.end);
+        let has_copy = queues.backlog.has_second();
+        drop(queues);
+        if !torn.is_empty() {
+            lock(&self.inputs).torn(batch.input, torn, has_copy);
         }
         result
     }

@@ -133,12 +133,14 @@ impl Replication {
         frames
     }
 
-    /// Takes the segment back. It is sealed if the append has failed.
-    pub fn end_copy(&mut self, now: Instant, owner: Owner, recording: &str, segment: Segment) {
-        if segment.is_sealed {
-            self.append_failed_at = Some(now);
-        }
+    /// Takes the segment back.
+    pub fn end_copy(&mut self, owner: Owner, recording: &str, segment: Segment) {
         self.copies.end_append(owner, recording, segment);
+    }
+
+    /// A copy could not be written, so this node takes none for a while.
+    pub const fn pause_copies(&mut self, now: Instant) {
+        self.append_failed_at = Some(now);
     }
 
     /// Handles a message of a node.
@@ -149,7 +151,8 @@ impl Replication {
                 spooled.extend(frames);
                 self.copies.renew(now, from, recording, &spooled, hands_over);
                 let held = self.held_frames(backlog, from, recording);
-                let missing = spooled.ranges().iter().find_map(|range| held.first_missing(range));
+                let missing =
+                    spooled.ranges().iter().find_map(|range| Some(held.missing(range).first()?.start));
                 if let Some(position) = missing.filter(|frame| *frame < position) {
                     self.peers.send(from.node, recording, Body::Rewind { position });
                 }

@@ -224,7 +224,8 @@ impl Stream {
         let mut spooled = FrameSet::default();
         spooled.extend(copied_segments(backlog, recording).map(Segment::range));
         if let Some(second) = self.second {
-            let hands_over = is_store_failing && backlog.has_call_ended(recording);
+            let hands_over =
+                is_store_failing && backlog.has_call_ended(recording) || backlog.is_torn(recording);
             let frames = spooled.ranges().to_vec();
             peers.send(second, recording, Body::Renew { frames, position: self.position, hands_over });
         }

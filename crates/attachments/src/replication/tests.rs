@@ -410,6 +410,31 @@ fn the_second_node_restores_what_a_torn_spool_lacks() {
 }
 
 #[test]
+fn a_spool_that_is_torn_during_the_call_gives_one_whole_file() {
+    for (damaged, parts_left) in [(1, None), (1, Some(2)), (2, None), (2, Some(2))] {
+        let mut cluster = Cluster::new();
+        let call = cluster.nodes[&1].open(NAME, 0);
+        cluster.record(&*call, 0..5);
+        let path = &cluster.nodes[&damaged].segments()[0];
+        match parts_left {
+            None => fs::remove_file(path).unwrap(),
+            Some(parts) => {
+                fs::File::options().write(true).open(path).unwrap().set_len(parts * PART * 4).unwrap()
+            }
+        }
+        cluster.record(&*call, 5..15);
+        if damaged == 2 {
+            cluster.destroy(1);
+        }
+        cluster.hang_up(call);
+        cluster.run_for(10);
+        assert_eq!(cluster.file(), counted(0..15), "node {damaged}, {parts_left:?}");
+        assert_eq!(cluster.writers().len(), 1);
+        cluster.assert_spools_are_empty();
+    }
+}
+
+#[test]
 fn a_claim_waits_for_as_long_as_another_node_is_writing_the_file() {
     let mut cluster = Cluster::new();
     let call = cluster.nodes[&1].open(NAME, 0);

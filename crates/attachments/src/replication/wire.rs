@@ -38,8 +38,8 @@ pub(crate) struct Message {
 pub(crate) enum Body {
     /// To the second node: audio for its copy.
     Audio(Chunk),
-    /// To the second node: the owner lives and has these frames, of which it has sent those before `position`. If the
-    /// call is over and the owner can't reach the storage, it `hands_over` the upload.
+    /// To the second node: the owner lives and has these frames, of which it has sent those before `position`. It
+    /// `hands_over` the upload if its spool is torn, or if the call is over and it can't reach the storage.
     Renew { frames: Vec<Range<u64>>, position: u64, hands_over: bool },
     /// To the owner: the copy lacks the frame at `position`.
     Rewind { position: u64 },

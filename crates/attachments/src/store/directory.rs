@@ -31,6 +31,20 @@ impl Directory {
         self.root.join(PROBES).try_exists()
     }
 
+    /// Whether this node has used the directory before.
+    fn was_used(&self) -> io::Result<bool> {
+        Ok(found(fs::read(&self.last_used))?
+            .is_some_and(|last| last == self.root.as_os_str().as_encoded_bytes()))
+    }
+
+    /// An empty mount point must not look as if the recordings had been deleted.
+    fn check_still_mounted(&self) -> io::Result<()> {
+        if !self.is_mounted()? && self.was_used()? {
+            return Err(self.not_mounted());
+        }
+        Ok(())
+    }
+
     fn not_mounted(&self) -> io::Error {
         let text = format!(
             "{} is missing or not mounted; mount it or, if it is meant to be new, create the folder {}",
@@ -84,7 +98,11 @@ impl Store for Directory {
     }
 
     fn length(&self, name: &str) -> io::Result<Option<u64>> {
-        Ok(found(fs::metadata(self.root.join(name)))?.map(|metadata| metadata.len()))
+        let Some(metadata) = found(fs::metadata(self.root.join(name)))? else {
+            self.check_still_mounted()?;
+            return Ok(None);
+        };
+        Ok(Some(metadata.len()))
     }
 
     fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
@@ -107,6 +125,9 @@ impl Store for Directory {
             let entry = entry?;
             let end = if entry.file_type()?.is_dir() { "/" } else { "" };
             names.push(format!("{folder}{}{end}", entry.file_name().to_string_lossy()));
+        }
+        if names.is_empty() {
+            self.check_still_mounted()?;
         }
         Ok(names)
     }
@@ -132,8 +153,7 @@ impl Store for Directory {
     }
 
     fn prepare(&self) -> io::Result<()> {
-        let path = self.root.as_os_str().as_encoded_bytes();
-        let was_used = found(fs::read(&self.last_used))?.is_some_and(|last| last == path);
+        let was_used = self.was_used()?;
         if !self.is_mounted()? {
             let lacks_parent =
                 std::path::absolute(&self.root)?.parent().is_some_and(|parent| !parent.exists());
@@ -145,7 +165,7 @@ impl Store for Directory {
             let _ = fs::set_permissions(self.root.join(PROBES), Permissions::from_mode(0o2775));
         }
         if !was_used {
-            fs::write(&self.last_used, path)?;
+            fs::write(&self.last_used, self.root.as_os_str().as_encoded_bytes())?;
         }
         Ok(())
     }
