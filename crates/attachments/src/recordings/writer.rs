@@ -163,8 +163,7 @@ impl Recordings {
     }
 
     fn append(&self, batch: &Batch, offset: u64, samples: &[i16]) -> io::Result<()> {
-        let mut bytes: Vec<u8> = samples.iter().flat_map(|sample| sample.to_le_bytes()).collect();
-        bytes.truncate(bytes.len() - bytes.len() % FRAME_BYTES as usize);
+        let bytes = frame_bytes(samples);
         match self.append_to_segment(batch, offset, &bytes) {
             // The torn segment is sealed now, so a new one begins.
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -214,6 +213,20 @@ impl Recordings {
             self.wake(lane, jobs);
         }
     }
+}
+
+/// The whole frames among these samples, little-endian. An iterator takes most of this thread's time unless it is fully optimised.
+fn frame_bytes(samples: &[i16]) -> Vec<u8> {
+    let mut buffer = vec![0; samples.len() / 2 * FRAME_BYTES as usize];
+    let bytes = buffer.as_mut_slice();
+    let mut index = 0;
+    while index < bytes.len() / 2 {
+        let [low, high] = samples[index].to_le_bytes();
+        bytes[2 * index] = low;
+        bytes[2 * index + 1] = high;
+        index += 1;
+    }
+    buffer
 }
 
 /// The windows of eight senders.
