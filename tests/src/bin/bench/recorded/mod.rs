@@ -201,6 +201,7 @@ impl Run {
             addresses(trio).resources(if self.is_recorded { "wav" } else { "off" })
         });
         system::refuse_memory(trio.node(1).dir())?;
+        wait::pass(WARM_UP);
         let term = || trio.running().filter_map(|node| node.metric("banyan_raft_term")).fold(0.0, f64::max);
         let first_term = term();
 
@@ -388,6 +389,8 @@ fn thread_names(process: u32) -> Vec<String> {
 }
 
 const S3_DELAY: Duration = Duration::from_millis(20);
+/// A new cluster stores parts until it has raised its version and the spools have heard each other.
+const WARM_UP: Duration = Duration::from_secs(4);
 /// The interval between calls that begin or end outside the steady state of the first run.
 const BURST_INTERVAL: Duration = Duration::from_millis(40);
 /// A recording begins before its caller has the 200, and ends after the commit of the BYE.

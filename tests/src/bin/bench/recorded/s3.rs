@@ -37,6 +37,8 @@ impl MockS3 {
         let mock = MockS3 { address: listener.local_addr()?, bucket: Arc::default() };
         let bucket = mock.bucket.clone();
         thread::spawn(move || {
+            // S3 has machines of its own, so its work must not take the nodes' CPU. The threads below inherit this.
+            node::world::step_behind_calls();
             for stream in listener.incoming().flatten() {
                 let bucket = bucket.clone();
                 thread::spawn(move || serve(&stream, &bucket, delay));
