@@ -149,9 +149,17 @@ pub const ALL: &[KnownFailure] = &[
         name: "short-bill-after-clock-jump",
         plans: &["short-bill-after-clock-jump"],
         invariant: "I-71",
-        texts: &["a wrong duration is billed", "300, 14.2|640, 31.", "for 27.305s|for 33."],
+        texts: &["a wrong duration is billed", "300, 14.2|640, 31.", "for 27.3|for 33."],
         circumstances: &["wrong-clock", "cluster-changed"],
         faults: &[Kind::ClockJump],
+    },
+    KnownFailure {
+        name: "adopted-before-ack",
+        plans: &["bye-lost-with-connection"],
+        invariant: "I-8",
+        texts: &["call #3 was adopted at", "was never told"],
+        circumstances: &[],
+        faults: &[Kind::MemberRemoved],
     },
 ];
 
