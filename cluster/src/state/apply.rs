@@ -201,6 +201,9 @@ impl State {
         record: Option<&CallRecord>,
         deltas: &mut Vec<Delta>,
     ) {
+        if record.is_none() {
+            self.former_owners.note_cdr(&cdr, &self.resources);
+        }
         let owners = self.owners();
         if self.version().separates_tenants() {
             owners.attribute(&mut cdr, record);

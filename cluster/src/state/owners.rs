@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use record::{AttemptEnd, CallId, CallRecord, CalledTenant, Cdr, CdrOwners, Tried};
+use record::{Admit, AdmittedOwners, AttemptEnd, CallId, CallRecord, CalledTenant, Cdr, CdrOwners, Tried};
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Party, Resources, TenantId};
 
@@ -218,6 +218,56 @@ impl FormerOwners {
                 self.0.insert(call.id(), former);
             }
         }
+    }
+
+    /// Keeps the owners that a call had at its admission, if they changed before that was applied.
+    pub(super) fn note_admission(&mut self, call: CallId, admit: &Admit, resources: &Resources) {
+        let Some(admitted) = &admit.facts.owners else { return };
+        let trunks = admit.party.trunk().into_iter().chain(AdmittedOwners::trunks_of(&admit.plan));
+        self.note(call, admitted, admit.plan.tenant.as_ref(), trunks, resources);
+    }
+
+    /// The same for a call that the main group has no record of: it was refused, or was in a shard.
+    pub(super) fn note_cdr(&mut self, cdr: &Cdr, resources: &Resources) {
+        let Some(admitted) = &cdr.facts.owners else { return };
+        let trunks = cdr.trunk.iter().chain(cdr.callee.as_ref().map(|callee| &callee.trunk));
+        self.note(cdr.id, admitted, cdr.tenant.as_ref(), trunks, resources);
+    }
+
+    fn note<'a>(
+        &mut self,
+        call: CallId,
+        admitted: &AdmittedOwners,
+        tenant: Option<&Name>,
+        trunks: impl Iterator<Item = &'a Name>,
+        resources: &Resources,
+    ) {
+        if resources.former_tenants.is_empty() {
+            return;
+        }
+        let mut former = self.0.get(&call).cloned().unwrap_or_default();
+        let mut tenants: Vec<TenantId> = tenant.map(|name| admitted.tenant(name)).into_iter().collect();
+        for trunk in trunks {
+            let owner = admitted.of_trunk(trunk, tenant);
+            if owner != resources.tenant_id_of_trunk(trunk) {
+                former.trunks.retain(|(name, _)| name != trunk);
+                former.trunks.push((trunk.clone(), owner.clone()));
+            }
+            tenants.extend(owner);
+        }
+        for id in tenants.into_iter().filter(|id| !resources.has_tenant(id)) {
+            former.tenants.retain(|known| known.name() != id.name());
+            former.tenants.push(id);
+        }
+        if !former.trunks.is_empty() || !former.tenants.is_empty() {
+            self.0.insert(call, former);
+        }
+    }
+
+    /// Whether a call has a trunk that has left its owner.
+    pub(super) fn has_left(&self, call: CallId, trunk: &Name) -> bool {
+        let mut trunks = self.0.get(&call).into_iter().flat_map(|former| &former.trunks);
+        trunks.any(|(name, owner)| name == trunk && owner.is_some())
     }
 
     /// Forgets those of a call that has ended.

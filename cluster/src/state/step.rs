@@ -143,6 +143,7 @@ impl Step<'_> {
             }
             return record::Outcome::Replayed;
         }
+        self.state.former_owners.note_admission(self.call, admit, &self.state.resources);
         let decided = self.decide(admit, Grants::Count).and_then(|target| {
             self.set_aside(admit)?;
             self.first_paid(admit, target, None)
@@ -238,6 +239,10 @@ impl Step<'_> {
     fn set_aside(&mut self, admit: &Admit) -> Result<(), Limited> {
         let Some((trunk, _)) = admit.billed_on() else { return Ok(()) };
         if admit.emergency || admit.facts.is_exempt() {
+            return Ok(());
+        }
+        // The trunk's new tenant does not pay for a call that a lagging node has admitted for the former.
+        if self.state.former_owners.has_left(self.call, trunk) {
             return Ok(());
         }
         let call = admit.facts.rated(admit.plan.direction, admit.started_at);

@@ -61,7 +61,7 @@ frozen! { Caller = trunk::Caller {
 frozen! { Facts = record::Facts {
     call_id: String, from: String, to: String, asserted: Option<String>, presented: Option<String>, diversion: Vec<String>,
     charge_number | details: Charged, tag | tag_answer: Tags, warnings: Vec<String>
-} + link, routing_number, rating, psap_callback }
+} + link, routing_number, rating, psap_callback, owners }
 
 frozen! { Details = record::Details {
     cnam: Option<String>, isup_oli: Option<String>, jip: Option<String>, attestation: Option<Attestation>,

@@ -24,6 +24,7 @@ mod membership;
 mod net;
 mod numbered;
 mod older_values;
+mod owners;
 mod quic;
 mod rating;
 mod registrations;

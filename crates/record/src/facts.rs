@@ -5,6 +5,7 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::Rating;
 
 use crate::Admit;
+use crate::owners::AdmittedOwners;
 use crate::transfers::Link;
 
 /// The details of the parties, taken from the INVITE.
@@ -55,6 +56,9 @@ pub struct Facts {
     /// Present if it is the callback of an emergency service (RFC 7090). Since version 16.
     #[serde(index = 62, skip_serializing_if = "Option::is_none")]
     pub psap_callback: Option<()>,
+    /// The owners that the admitting node knew. Since version 16, in a cluster with tenants.
+    #[serde(index = 63, skip_serializing_if = "Option::is_none")]
+    pub owners: Option<Box<AdmittedOwners>>,
 }
 
 impl Facts {

@@ -49,7 +49,7 @@ pub use crate::ivr::IvrState;
 pub use crate::leg::{LegState, Ports, Side};
 pub use crate::live::{CallRecord, Moments, Phase, Tried, slots_for, uncounted};
 pub use crate::mark::{Count, Mark};
-pub use crate::owners::{CalledTenant, CdrOwners};
+pub use crate::owners::{AdmittedOwners, CalledTenant, CdrOwners};
 pub use crate::services::{
     DoneOrder, Listener, Playing, QueuePlace, RecordedFile, RecorderLeg, RecorderSession, ServiceRecord,
     recording_name,

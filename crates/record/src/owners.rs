@@ -1,7 +1,7 @@
-//! Whose the parts of a CDR are, if trunks of several owners took part in its call.
+//! The owners of the parts of a call, as its admission and its CDR record them.
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::{Name, TenantId};
+use trunk::{Name, Plan, Resources, TenantId};
 
 use crate::AttemptEnd;
 
@@ -37,4 +37,69 @@ pub struct CalledTenant {
     /// The result of its last attempt, if it did not take the call and the call went on with others.
     #[serde(index = 3, skip_serializing_if = "Option::is_none")]
     pub missed: Option<AttemptEnd>,
+}
+
+/// The owners that a call's node knew at its admission. That node may lag behind a change of owners.
+///
+/// The usual case takes no room: each tenant is the first of its name, and each trunk belongs to the call's tenant.
+#[derive(Clone, Debug, Default, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
+pub struct AdmittedOwners {
+    /// The call's tenants that are not the first of their names.
+    #[serde(index = 1, skip_serializing_if = "Vec::is_empty")]
+    later_tenants: Vec<TenantId>,
+    /// The call's trunks that do not belong to its tenant, with their owners.
+    #[serde(index = 2, skip_serializing_if = "Vec::is_empty")]
+    other_trunks: Vec<(Name, Option<Name>)>,
+}
+
+impl AdmittedOwners {
+    /// Looks up the owners of a call of `tenant` and of its trunks.
+    pub fn new<'a>(
+        tenant: Option<&Name>,
+        trunks: impl IntoIterator<Item = &'a Name>,
+        resources: &Resources,
+    ) -> AdmittedOwners {
+        let mut owners = AdmittedOwners::default();
+        owners.add_tenant(tenant, resources);
+        for trunk in trunks {
+            let owner = resources.trunks.get(trunk).and_then(|trunk| trunk.tenant.as_ref());
+            if owner != tenant && owners.other_trunks.iter().all(|(known, _)| known != trunk) {
+                owners.other_trunks.push((trunk.clone(), owner.cloned()));
+                owners.add_tenant(owner, resources);
+            }
+        }
+        owners
+    }
+
+    /// The trunks that a plan calls, or that forward its call.
+    pub fn trunks_of(plan: &Plan) -> impl Iterator<Item = &Name> {
+        plan.targets.iter().flat_map(|target| {
+            target
+                .party
+                .trunk()
+                .into_iter()
+                .chain(target.forwarded.as_ref().map(|forwarded| &forwarded.trunk))
+        })
+    }
+
+    /// The id of one of the call's tenants.
+    pub fn tenant(&self, name: &Name) -> TenantId {
+        let later = self.later_tenants.iter().find(|id| id.name() == name);
+        later.cloned().unwrap_or_else(|| TenantId::first(name))
+    }
+
+    /// The owner of one of the trunks of a call of `tenant`.
+    pub fn of_trunk(&self, trunk: &Name, tenant: Option<&Name>) -> Option<TenantId> {
+        let other = self.other_trunks.iter().find(|(name, _)| name == trunk);
+        Some(self.tenant(other.map_or(tenant, |(_, owner)| owner.as_ref())?))
+    }
+
+    fn add_tenant(&mut self, name: Option<&Name>, resources: &Resources) {
+        if let Some(id) = name.map(|name| resources.tenant_id(name))
+            && !id.is_first()
+            && !self.later_tenants.contains(&id)
+        {
+            self.later_tenants.push(id);
+        }
+    }
 }

@@ -41,6 +41,11 @@ impl Default for Numbers {
 }
 
 impl FormerTenants {
+    /// Whether no tenant was ever deleted, and no trunk has left one.
+    pub fn is_empty(&self) -> bool {
+        self.numbers.is_empty() && self.first_owners.is_empty()
+    }
+
     /// Its rows, for a snapshot or a backup.
     pub fn into_rows(self) -> impl Iterator<Item = FormerTenantRow> + Send {
         let names = self.numbers.into_iter().map(|(name, numbers)| FormerTenantRow::Name(name, numbers));

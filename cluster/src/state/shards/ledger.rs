@@ -249,6 +249,7 @@ impl Ledger<'_> {
     fn take(&mut self, record: Arc<CallRecord>) -> Option<(ShardId, Arc<CallRecord>)> {
         let summary = self.remove(record.id)?;
         let record = summary.keyed(record);
+        self.state.former_owners.note_admission(record.id, &record.admit, &self.state.resources);
         self.state.calls.insert(record.clone());
         debug_assert_call(self.state, record.id);
         Some((summary.shard, record))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use dialog::SessionHeaders;
 use machine::WallTime;
-use record::{Admit, Change, Facts, InviteKey, Link, Ports, Side};
+use record::{Admit, AdmittedOwners, Change, Facts, InviteKey, Link, Ports, Side};
 use sip::{Message, Name as Header, NameAddr};
 use trunk::settings::Settings;
 use trunk::{Caller, DialPlan, Gateway, Given, Lookups, Name, Party, Plan, Received, Resources, Routing};
@@ -56,8 +56,9 @@ pub(crate) fn screen(
     let message = arrival.invite.view();
     let mut facts = Facts::default();
     let key = route::invite_key(&context.secret, &message).unwrap_or(InviteKey { dialog: 0, branch: 0 });
-    let refused = |facts, answer| {
+    let refused = |mut facts: Facts, answer| {
         let tenant = tenant(&context.resources, &arrival.party);
+        facts.owners = owners(context, tenant.as_ref(), arrival.party.trunk());
         Screened::Refuse(Box::new(Refused { key, tenant, facts, answer }))
     };
     let asked = match examine(context, wall, &message, arrival, &mut facts) {
@@ -80,7 +81,19 @@ pub(crate) fn screen(
             None => return refused(facts, reject::no_ports()),
         },
     };
+    let trunks = arrival.party.trunk().into_iter().chain(AdmittedOwners::trunks_of(&asked.plan));
+    facts.owners = owners(context, asked.plan.tenant.as_ref(), trunks);
     Screened::Admit(Arc::new(admit(wall, arrival, key, facts, asked, taken)))
+}
+
+/// The owners of a new call and of its trunks, if the cluster can store them.
+fn owners<'a>(
+    context: &Context,
+    tenant: Option<&Name>,
+    trunks: impl IntoIterator<Item = &'a Name>,
+) -> Option<Box<AdmittedOwners>> {
+    let is_stored = !context.resources.tenants.is_empty() && context.bindings.separates_tenants();
+    is_stored.then(|| Box::new(AdmittedOwners::new(tenant, trunks, &context.resources)))
 }
 
 /// Takes the ports of a new call. The reserve is for the audio of emergency calls: video and text get only ports that any
