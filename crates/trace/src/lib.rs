@@ -30,6 +30,7 @@ mod mask;
 mod packet;
 mod picker;
 mod record;
+mod reserve;
 mod ring;
 mod search;
 
@@ -42,5 +43,6 @@ pub use mask::mask;
 pub use packet::{PAYLOAD_MAX, checksum, packet};
 pub use picker::{Known, Passed, Picker};
 pub use record::{Head, MessageDirection, Records, push_record};
+pub use reserve::Reserve;
 pub use ring::Ring;
 pub use search::{Found, Search, is_of_a_call, names_of, spellings};

@@ -168,6 +168,64 @@ fn a_tenant_leaves_a_quarter_of_the_look_ups_at_a_host() {
     }
 }
 
+/// The shop makes the calls, or gets them from the carrier. Nothing is committed while the other two nodes stand still.
+#[test]
+fn a_tenants_flood_is_shed_before_the_calls_of_others() {
+    for is_inbound in [false, true] {
+        let ladder = cluster(|config| config.overload.pending_commands = 100);
+        add_cafe(&ladder);
+        ladder.set("trunk shop", "delivery.targets = ['sip:192.0.2.1']");
+        let [shop, cafe, carrier] = peers(&ladder);
+        let others: Vec<u64> = (1..=3).filter(|node| *node != ladder.holder()).collect();
+        let mut sent = Vec::new();
+        ladder.while_halted(others[0], || {
+            ladder.while_halted(others[1], || {
+                for _ in 0..30 {
+                    let invite = || if is_inbound { carrier.invite(SHOP) } else { shop.invite(NUMBER) };
+                    sent.extend((0..5).map(|_| invite().send()));
+                    ladder.wait(Duration::from_millis(2));
+                }
+                sent.push(cafe.invite(NUMBER).send());
+                ladder.wait(Duration::from_millis(30));
+            });
+        });
+        ladder.wait(Duration::from_millis(200));
+        let is_shed = |call: &Leg<'_>| call.next().is_some_and(|response| response.name() == "503");
+        let of_cafe = sent.pop().unwrap();
+        assert!(!is_shed(&of_cafe) && of_cafe.is_trying());
+        // About 50 reach half of the threshold, and 20 more show the flood.
+        let shed = sent.iter().filter(|call| is_shed(call)).count();
+        assert!((70..=90).contains(&shed), "{shed}");
+    }
+}
+
+#[test]
+fn a_tenants_calls_do_not_displace_the_trace_of_another_tenants_leg() {
+    let ladder = cluster(|config| config.trace_bytes = 2 << 20);
+    add_cafe(&ladder);
+    let [shop, cafe, carrier] = peers(&ladder);
+    let [caller, callee] = connect(cafe, carrier, 1)[0];
+    let id = ladder.api().only_call();
+    caller.hangs_up_on(callee);
+    let trace = |id: &str| ladder.api().request("GET", &format!("/v1/trace/{id}"), "").body;
+    let client = ladder.api().for_tenant("cafe");
+    let own_trace = || client.get(&format!("/v1/trace/{id}"))["messages"].clone();
+    ladder.wait(Duration::from_secs(1));
+    let before = own_trace();
+    let mut first_of_flood = None;
+    for round in 0..300 {
+        let caller = shop.invite(NUMBER).with(&format!("X-Padding: {}", "x".repeat(5_000))).send();
+        let callee = carrier.answers(caller);
+        if round == 5 {
+            first_of_flood = Some(ladder.api().only_call());
+        }
+        caller.hangs_up_on(callee);
+    }
+    assert!(!trace(&first_of_flood.unwrap()).contains("INVITE"), "the buffer has turned over");
+    assert!(before.to_string().contains("BYE"), "{before}");
+    assert_eq!(own_trace(), before);
+}
+
 /// Nothing is committed while the other two nodes stand still, which is shorter than the lease.
 #[test]
 fn a_tenant_leaves_a_quarter_of_the_registers_that_wait_for_their_commit() {

@@ -23,6 +23,7 @@ use utoipa::ToSchema;
 use crate::access::Caller;
 use crate::calls::live;
 use crate::http::Query;
+use crate::monitoring::displaced::{Displaced, DisplacedEvent};
 use crate::monitoring::overview;
 use crate::monitoring::overview::Alert;
 use crate::nodes::members;
@@ -99,6 +100,7 @@ struct Feed {
     /// The number of events so far.
     last: u64,
     kept: VecDeque<Event>,
+    displaced: Displaced,
     calls: BTreeMap<CallId, &'static str>,
     /// The number of the last order of each call that has any.
     orders: BTreeMap<CallId, u32>,
@@ -140,7 +142,12 @@ impl Feed {
 
     fn keep(&mut self, event: Event) {
         if self.kept.len() == KEPT_MAX {
-            self.kept.pop_front();
+            let Event { kind, data, tenants } = self.kept.pop_front().expect("it is full");
+            let seq = self.last - self.kept.len() as u64;
+            for (tenant, own) in tenants {
+                self.displaced
+                    .push(tenant, DisplacedEvent { seq, kind, data: own.unwrap_or_else(|| data.clone()) });
+            }
         }
         self.last += 1;
         self.kept.push_back(event);
@@ -149,30 +156,37 @@ impl Feed {
     /// The events after `seq` that this tenant may see. Advances `seq` to the last event examined.
     fn after(&self, seq: &mut u64, tenant: Option<&TenantId>, kinds: &[&str]) -> Next {
         let first = self.last - self.kept.len() as u64;
+        let mut text = String::new();
+        if *seq < first
+            && let Some(own) = tenant.and_then(|tenant| self.displaced.since(tenant, *seq))
+        {
+            for event in own.filter(|event| kinds.contains(&event.kind)) {
+                self.write(&mut text, event.seq, event.kind, &event.data);
+            }
+            *seq = first;
+        }
         let Some(from) = seq.checked_sub(first).filter(|_| *seq <= self.last) else {
             *seq = self.last;
             return Next::Gap;
         };
-        let mut text = String::new();
         let is_seen = |event: &Event| {
             tenant.map_or(!event.data.is_empty(), |tenant| event.tenants.contains_key(tenant))
         };
         for event in self.kept.iter().skip(usize::try_from(from).unwrap_or(usize::MAX)) {
             *seq += 1;
             if is_seen(event) && kinds.contains(&event.kind) {
-                let _ = write!(
-                    text,
-                    "id: {}\nevent: {}\ndata: {}\n\n",
-                    id(self.run, *seq),
-                    event.kind,
-                    tenant.and_then(|id| event.tenants.get(id)?.as_ref()).unwrap_or(&event.data)
-                );
+                let own = tenant.and_then(|id| event.tenants.get(id)?.as_ref());
+                self.write(&mut text, *seq, event.kind, own.unwrap_or(&event.data));
             }
             if text.len() > PIECE {
                 break;
             }
         }
         Next::Events(text)
+    }
+
+    fn write(&self, text: &mut String, seq: u64, kind: &str, data: &str) {
+        let _ = write!(text, "id: {}\nevent: {kind}\ndata: {data}\n\n", id(self.run, seq));
     }
 
     /// Reports the orders that a call has decided since its last change, each to the tenant that has given it, or else to the call's.
@@ -272,6 +286,7 @@ impl Events {
         if let Some(feed) = &mut *self.lock() {
             feed.kept.clear();
             feed.last += 1;
+            feed.displaced = Displaced::after(feed.last);
             feed.calls = calls.iter().map(|call| (call.id(), live::state_of(call))).collect();
             let last = |call: LiveCall<'_>| {
                 if let LiveCall::Full(it) = call {
@@ -615,6 +630,20 @@ mod tests {
             assert_eq!(feed.after(&mut seq, None, &KINDS) == Next::Gap, is_gap, "{seq}");
             assert!(!is_gap || seq == feed.last);
         }
+    }
+
+    #[test]
+    fn a_tenant_resumes_after_another_has_displaced_its_events() {
+        let mut feed = Feed { run: 10, ..Feed::default() };
+        feed.push("call", [name("cafe")], &"old");
+        for n in 0..3 * KEPT_MAX {
+            feed.push("call", [name("shop")], &n);
+        }
+        feed.push("call", [name("cafe")], &"new");
+        let expected = "id: a-1\nevent: call\ndata: \"old\"\n\nid: a-30002\nevent: call\ndata: \"new\"\n\n";
+        assert_eq!(feed.after(&mut 0, Some(&name("cafe")), &KINDS), Next::Events(expected.to_owned()));
+        assert_eq!(feed.after(&mut 0, Some(&name("shop")), &KINDS), Next::Gap);
+        assert_eq!(feed.after(&mut 0, None, &KINDS), Next::Gap);
     }
 
     #[test]

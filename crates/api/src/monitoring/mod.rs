@@ -1,5 +1,6 @@
 //! The overview of the cluster, its live events, metrics and probes.
 
+mod displaced;
 pub(crate) mod events;
 pub(crate) mod overview;
 mod probes;

@@ -73,6 +73,19 @@ impl Gate {
             None
         }
     }
+
+    /// The threshold of work that is half reached, if any. From here on a tenant's flood is shed.
+    pub(crate) fn pressure(&self, now: Instant, load: Load) -> Option<Full> {
+        let delay = self.limits.queue_delay / 2;
+        let lags = load.lag.items >= LAG_ITEMS_MIN / 2 && load.lag.oldest > delay;
+        if load.backlog.commands >= self.limits.pending_commands.div_ceil(2) {
+            Some(Full::Backlog)
+        } else if lags || self.busy_since.is_some_and(|since| now.since(since) > delay) {
+            Some(Full::Busy)
+        } else {
+            None
+        }
+    }
 }
 
 /// From this length on, the queue to another thread is judged like the receive queue.

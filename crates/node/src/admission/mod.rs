@@ -3,6 +3,7 @@
 pub(crate) mod answers;
 pub(crate) mod authenticator;
 pub(crate) mod bans;
+mod floods;
 pub(crate) mod gate;
 pub(crate) mod inquiries;
 mod listings;

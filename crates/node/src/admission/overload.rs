@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use call::{InviteKey, route};
 use machine::Instant;
+use trunk::Name;
 
+use crate::admission::floods::Floods;
 use crate::admission::gate::{Gate, Load};
 use crate::admission::recent_invites::RecentInvites;
 use crate::admission::refusals;
@@ -27,6 +29,7 @@ pub(crate) struct Overload {
     transport: Arc<TransportLayer>,
     responder: Arc<Responder>,
     gate: Mutex<Gate>,
+    floods: Mutex<Floods>,
     /// A late retransmission of these is rejected too, even if the node has recovered: its caller has failed over.
     refused: Mutex<RecentInvites>,
 }
@@ -40,7 +43,15 @@ impl Overload {
         responder: Arc<Responder>,
     ) -> Overload {
         let gate = Mutex::new(Gate::new(site.config.overload));
-        Overload { site, calls, transport, responder, gate, refused: Mutex::default() }
+        Overload {
+            site,
+            calls,
+            transport,
+            responder,
+            gate,
+            floods: Mutex::default(),
+            refused: Mutex::default(),
+        }
     }
 
     /// A batch was received; `full` if more may be waiting.
@@ -63,10 +74,22 @@ impl Overload {
             let only_disk = readiness.is_active() && !readiness.is_drained();
             return Some(if only_disk { Full::Disk } else { Full::Stopping });
         }
+        let load = self.load();
+        lock(&self.gate).full(self.site.now(), load)
+    }
+
+    /// The reason to shed a new call for its tenant's flood, if any. `tenant` is only called under pressure.
+    pub(crate) fn flooded_by<'a>(&self, tenant: impl FnOnce() -> Option<&'a Name>) -> Option<Full> {
         let now = self.site.now();
+        let load = self.load();
+        let pressure = lock(&self.gate).pressure(now, load)?;
+        lock(&self.floods).count(now, tenant()).then_some(pressure)
+    }
+
+    fn load(&self) -> Load {
         let backlog = self.site.cluster.cluster().shards().backlog();
         let (calls, in_setup) = self.calls.load();
-        lock(&self.gate).full(now, Load { backlog, calls, in_setup, lag: self.calls.lag() })
+        Load { backlog, calls, in_setup, lag: self.calls.lag() }
     }
 
     /// Whether this INVITE was refused here before.

@@ -1,6 +1,7 @@
 //! The trace buffer: the most recent SIP messages of calls, in a fixed amount of memory.
 //!
-//! Messages from unknown sources have a small separate part, so that a flood evicts no call.
+//! Messages from unknown sources have a small separate part, so that a flood evicts no call. Another part is a
+//! [`Reserve`], so that a busy tenant's calls do not evict the legs of the others.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,7 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use env::{Clock, Outgoing};
 use syscall::SharedMemory;
 use tokio::sync::Semaphore;
-use trace::{Found, Head, MessageDirection, Records, Ring, Search, is_of_a_call};
+use trace::{Found, Head, MessageDirection, Records, Reserve, Ring, Search, is_of_a_call};
 use transport::{Standing, Witness};
 use trunk::Transport;
 
@@ -22,6 +23,7 @@ pub(crate) struct TraceBuffer {
     clock: Arc<dyn Clock>,
     calls: Mutex<Ring<Memory>>,
     strangers: Mutex<Ring<Memory>>,
+    reserve: Mutex<Reserve>,
     /// The HEP exporter, which also gets each message.
     collector: OnceLock<SyncSender<(Head, Vec<u8>)>>,
     /// The trace files, which also get the messages of selected trunks.
@@ -55,8 +57,8 @@ impl AsMut<[u8]> for Memory {
     }
 }
 
-/// The fraction of the memory for unknown sources.
-const UNKNOWN_SHARE: usize = 16;
+/// The fraction of the memory for unknown sources and the reserve, which have half of it each.
+const SET_ASIDE: usize = 16;
 /// The number of bytes searched before yielding to other tasks.
 const PIECE: usize = 256 << 10;
 
@@ -65,24 +67,29 @@ impl TraceBuffer {
     /// survive the process.
     pub(crate) fn new(clock: Arc<dyn Clock>, bytes: usize, file: Option<&Path>) -> Arc<TraceBuffer> {
         let ring = |memory| Mutex::new(Ring::open(memory));
-        let strangers = bytes / UNKNOWN_SHARE;
-        let calls = match file
-            .filter(|_| bytes > 0)
-            .map(|file| (file, SharedMemory::open(file, bytes - strangers)))
-        {
-            Some((_, Ok(memory))) => Memory::Shared(memory),
-            Some((file, Err(error))) => {
-                tracing::warn!(
-                    "trace.file {}: {error}. SIP messages are kept until this process ends",
-                    file.display()
-                );
-                Memory::Own(vec![0; bytes - strangers])
-            }
-            None => Memory::Own(vec![0; bytes - strangers]),
-        };
-        let (calls, strangers) = (ring(calls), ring(Memory::Own(vec![0; strangers])));
-        let (collector, archive, searches) = (OnceLock::new(), OnceLock::new(), Semaphore::new(1));
-        Arc::new(TraceBuffer { clock, calls, strangers, collector, archive, keeps: bytes > 0, searches })
+        let aside = bytes / SET_ASIDE;
+        let calls =
+            match file.filter(|_| bytes > 0).map(|file| (file, SharedMemory::open(file, bytes - aside))) {
+                Some((_, Ok(memory))) => Memory::Shared(memory),
+                Some((file, Err(error))) => {
+                    tracing::warn!(
+                        "trace.file {}: {error}. SIP messages are kept until this process ends",
+                        file.display()
+                    );
+                    Memory::Own(vec![0; bytes - aside])
+                }
+                None => Memory::Own(vec![0; bytes - aside]),
+            };
+        Arc::new(TraceBuffer {
+            clock,
+            calls: ring(calls),
+            strangers: ring(Memory::Own(vec![0; aside / 2])),
+            reserve: Mutex::new(Reserve::new(aside / 2)),
+            collector: OnceLock::new(),
+            archive: OnceLock::new(),
+            keeps: bytes > 0,
+            searches: Semaphore::new(1),
+        })
     }
 
     /// Sends each further message to the collector too.
@@ -131,8 +138,11 @@ impl TraceBuffer {
             return;
         }
         lock(ring).push(&head, message);
-        if let Some(archive) = archive.filter(|_| std::ptr::eq(ring, &self.calls)) {
-            archive.pass(&head, message);
+        if std::ptr::eq(ring, &self.calls) {
+            lock(&self.reserve).push(&head, message);
+            if let Some(archive) = archive {
+                archive.pass(&head, message);
+            }
         }
         let was_on_the_wire = head.way != MessageDirection::Unsent && head.remote != call::Flow::INTERNAL;
         if let Some(collector) = self.collector.get().filter(|_| was_on_the_wire) {
@@ -160,8 +170,10 @@ impl TraceBuffer {
     async fn remember(&self, names: Vec<Vec<u8>>) -> Found {
         let mut search = Search::new(names);
         let mut piece = Vec::with_capacity(PIECE);
+        let displaced = self.displaced();
         loop {
-            for (ring, first) in [(&self.calls, 0), (&self.strangers, 1 << 63)] {
+            search.look(0, &displaced);
+            for (ring, first) in [(&self.calls, 1 << 62), (&self.strangers, 1 << 63)] {
                 let mut from = 0;
                 loop {
                     // The lock is released on this line, so a new message waits for one copy at most.
@@ -175,6 +187,23 @@ impl TraceBuffer {
             if !search.again() {
                 return search.end();
             }
+        }
+    }
+
+    /// The records of the reserve that are older than all messages of calls.
+    fn displaced(&self) -> Vec<u8> {
+        let Some(since_us) = self.since_us() else { return Vec::new() };
+        let (mut records, mut piece) = (Vec::new(), Vec::new());
+        let mut from = 0;
+        loop {
+            let Some(span) = lock(&self.reserve).ring().copy(from, PIECE, &mut piece) else { return records };
+            let later = Records::of(&piece).find(|(_, head, _)| head.at_us >= since_us).map(|(at, ..)| at);
+            piece.truncate(later.unwrap_or(piece.len()));
+            records.append(&mut piece);
+            if later.is_some() {
+                return records;
+            }
+            from = span.end;
         }
     }
 }

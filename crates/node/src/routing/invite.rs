@@ -6,7 +6,7 @@ use std::sync::Arc;
 use call::{Arrival, Findings, Input, InviteKey, Proof, route};
 use machine::museum::planted;
 use transport::Standing;
-use trunk::{Party, Transport, Trunk};
+use trunk::{Name, Party, Transport, Trunk};
 
 use crate::admission::authenticator::{Admission, Authenticator, Caller, may_be_emergency};
 use crate::admission::inquiries::Inquiries;
@@ -62,7 +62,7 @@ impl Invites {
     ///    it has none.
     /// 4. Overload comes before authentication, because verifying a digest costs more than rejecting. Emergency numbers
     ///    are exempt (I-27).
-    /// 5. Authentication comes before the trunk's rules, because it determines the trunk.
+    /// 5. Authentication comes before a tenant's share of the load and the trunk's rules, because it determines the trunk.
     pub(crate) fn receive(&self, incoming: &Incoming<'_>) {
         let Some(key) = route::invite_key(&incoming.context.secret, &incoming.message) else {
             return self.site.metrics.dropped(Drop::Malformed);
@@ -87,7 +87,8 @@ impl Invites {
             return self.refuse(incoming, &key, why);
         }
         let caller = self.authenticator.identify(incoming);
-        if let (Some(why), Caller::Admitted(admission)) = (no_room, &caller)
+        if let Caller::Admitted(admission) = &caller
+            && let Some(why) = no_room.or_else(|| self.flood(incoming, admission))
             && !is_emergency(incoming, admission)
         {
             return self.refuse(incoming, &key, why);
@@ -189,6 +190,14 @@ impl Invites {
         self.overload.full().or_else(|| self.overload.has_refused(key).then_some(Full::Busy))
     }
 
+    /// The reason to shed this INVITE so that other tenants can still call.
+    fn flood(&self, incoming: &Incoming<'_>, admission: &Admission) -> Option<Full> {
+        if !incoming.context.resources.has_shares() {
+            return None;
+        }
+        self.overload.flooded_by(|| tenant_of(incoming, admission))
+    }
+
     /// Overload and resource limits leave a reserve for emergency calls. These still need a running node that can write
     /// its log, and a retransmission of a rejected INVITE gets the same response.
     fn has_room_for_emergency(&self, incoming: &Incoming<'_>, key: &InviteKey) -> bool {
@@ -276,6 +285,20 @@ impl Invites {
 
 fn is_emergency(incoming: &Incoming<'_>, admission: &Admission) -> bool {
     call::is_emergency(&incoming.message, &admission.party, admission.strip, &incoming.context.resources)
+}
+
+/// The tenant of the calling trunk, or else of the called number.
+fn tenant_of<'a>(incoming: &'a Incoming<'_>, admission: &Admission) -> Option<&'a Name> {
+    let resources = &incoming.context.resources;
+    let trunk = match &admission.party {
+        Party::Trunk { name, .. } => resources.trunks.get(name)?,
+        Party::Gateway { name } => {
+            let called = call::called_number(&incoming.message, &admission.party, admission.strip, resources);
+            let called = resources.gateways.get(name)?.identity.number(&called);
+            resources.trunks.get(resources.number(&called)?.trunk.as_ref()?)?
+        }
+    };
+    trunk.tenant.as_ref()
 }
 
 fn trunk_of<'a>(incoming: &'a Incoming<'_>, party: &Party) -> Option<&'a Arc<Trunk>> {
