@@ -155,7 +155,7 @@ impl TenantAlert {
     }
 }
 
-/// What the leader has observed. Since version 14.
+/// What the leader has observed, or an operator has ordered. Since version 14.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BillingOrder {
     /// From this day on, the tenants with these [keys](trunk::TenantId::key) have these holdings.
@@ -164,6 +164,10 @@ pub enum BillingOrder {
     Alerts(Vec<TenantAlert>),
     /// Clears the alerts about these calls at this time, unless their trunks have made later ones. Since version 15.
     ClearUnpriced(WallTime, Vec<crate::UnpricedCall>),
+    /// Numbers and stores these statements. One whose month is closed already is ignored. Since version 16, as is the next.
+    Close(Vec<crate::ClosedStatement>),
+    /// Deletes the statements of the months before this one.
+    DeleteStatements(String),
 }
 
 /// The length of a day of UTC.

@@ -275,6 +275,7 @@ impl Cluster {
             }
         };
         leases.begin(booted.incarnation);
+        records::check_numbers(&projection, &replica);
         tracing::info!(%node, incarnation = booted.incarnation.0, "part of the cluster");
         let shared = Arc::new(Shared {
             node,
@@ -748,6 +749,7 @@ async fn keep_up(shared: std::sync::Weak<Shared>, seams: Seams) {
             shared.projection.flush();
         }
         let peers: Vec<u64> = shared.raft.peers().iter().map(|peer| peer.node).collect();
+        shared.projection.skip_to(shared.replica.read(State::cdrs_released));
         if let Some((node, span)) = shared.projection.wants(seams.clock.now(), &peers) {
             shared.raft.ask_cdrs(NodeId(node), span);
         }

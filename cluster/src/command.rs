@@ -154,7 +154,7 @@ pub enum Command {
     Stage(StageOrder),
     /// Changes a block list. Since version 14.
     Blocklist(Box<trunk::ListChange>),
-    /// Records tenants' holdings, or alerts about their money. Since version 14.
+    /// Records tenants' holdings, statements, or alerts about their money. Since version 14.
     Billing(Box<BillingOrder>),
     /// Deletes an uploaded prompt. Since version 14.
     DeletePrompt(PromptKey),
@@ -172,6 +172,9 @@ impl Command {
         match self {
             Command::Stage(StageOrder::Chunk(_, bytes)) => 1 + (bytes.len() >> 13),
             Command::PutResources(_) | Command::Edit(_) | Command::Restore(_) => {
+                1 + (crate::codec::size(self) >> 13)
+            }
+            Command::Billing(order) if matches!(**order, BillingOrder::Close(_)) => {
                 1 + (crate::codec::size(self) >> 13)
             }
             Command::Shard(command) => command.weight(),
@@ -207,6 +210,9 @@ impl Command {
             | Command::DeletePrompt(_)
             | Command::User(_)
             | Command::NodePlacement(_) => true,
+            Command::Billing(order) => {
+                matches!(**order, BillingOrder::Close(_) | BillingOrder::DeleteStatements(_))
+            }
             Command::Call { .. }
             | Command::CdrsDurable(_)
             | Command::Tick
@@ -217,7 +223,6 @@ impl Command {
             | Command::Sink(_)
             | Command::Shard(_)
             | Command::Orders(_)
-            | Command::Billing(_)
             | Command::Balance(_) => false,
         }
     }

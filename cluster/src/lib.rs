@@ -41,6 +41,7 @@ mod sections;
 pub mod shard;
 mod sink;
 pub mod state;
+mod statement;
 mod time;
 mod unpriced;
 mod user;
@@ -67,6 +68,7 @@ pub use projection::{
     is_withheld, to_json,
 };
 pub use projection::{Dimension, Figures, Period, UsageError, UsageQuery, UsageReport, UsageRow};
+pub use projection::{RecordFiles, RollupFile};
 pub use proposer::{Backlog, Pace, Proposer, Urgency};
 pub use quality::AttemptSums;
 pub use raft::{
@@ -80,6 +82,7 @@ pub use state::{
     APPLY_VERSION, Activation, Calendar, CalendarReport, Delta, HomeKind, LiveCall, LiveCallCounts,
     LiveCalls, Owners, Restore, SnapshotError, StageOrder, State, Usage,
 };
+pub use statement::{ClosedStatement, SavedUsage, Statements, UsageExtent, UsageSum};
 pub use unpriced::UnpricedCall;
 pub use user::{PasswordHash, Session, User, UserOrder};
 

@@ -7,6 +7,7 @@ use trunk::{Kind, Name, Resource};
 
 use crate::access::{AccessOrder, Deed, Edit, Token};
 use crate::balance::{BalanceOrder, Payment};
+use crate::billing::BillingOrder;
 use crate::certificate::{CertificateNote, SharedCertificate};
 use crate::cluster::Cluster;
 use crate::cluster::loader::{self, Loader};
@@ -186,6 +187,21 @@ impl Cluster {
     /// Adds money to a tenant's balance, or takes some back. `None` if this process was fenced off meanwhile.
     pub async fn pay(&self, tenant: Name, currency: String, payment: Payment) -> Option<Result<(), Refused>> {
         self.order_balance(BalanceOrder::Pay { tenant, currency, payment }).await
+    }
+
+    /// Numbers and stores statements, unless their months are closed. The state shows the result. `None` if this process
+    /// was fenced off meanwhile.
+    pub async fn close_statements(&self, statements: Vec<crate::ClosedStatement>) -> Option<()> {
+        self.order_billing(BillingOrder::Close(statements)).await
+    }
+
+    /// Deletes the statements of the months before this one. `None` if this process was fenced off meanwhile.
+    pub async fn delete_statements(&self, before: String) -> Option<()> {
+        self.order_billing(BillingOrder::DeleteStatements(before)).await
+    }
+
+    async fn order_billing(&self, order: BillingOrder) -> Option<()> {
+        self.proposer().ask(Command::Billing(Box::new(order))).await.map(drop)
     }
 
     async fn order_balance(&self, order: BalanceOrder) -> Option<Result<(), Refused>> {

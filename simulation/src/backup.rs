@@ -1,7 +1,7 @@
 //! A backup that is taken through the API during the faults, and restored into a fresh cluster at the end of the run.
 //!
-//! I-76: every node of that cluster has the resources, block lists, prompts, balances, payments, tokens, users and
-//! registrations of the moment of the backup. It has no call, no CDR and no reserved money.
+//! I-76: every node of that cluster has the resources, block lists, prompts, balances, payments, statements, tokens,
+//! users and registrations of the moment of the backup. It has no call, no CDR and no reserved money.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -189,6 +189,7 @@ fn difference(original: &State, copy: &State) -> Option<String> {
     let parts = [
         ("block lists", original.resources().blocklists == copy.resources().blocklists),
         ("deleted tenants", original.resources().former_tenants == copy.resources().former_tenants),
+        ("statements", original.statements() == copy.statements()),
         ("prompts", original.prompts() == copy.prompts()),
         ("tokens", original.tokens().eq(copy.tokens())),
         ("users", original.users().iter().eq(copy.users().iter())),

@@ -47,10 +47,8 @@ impl Shared {
     pub(super) fn tend_audit_files(&self, now: WallTime, retention: Retention) -> bool {
         let files = self.replica.audit_files();
         let safe = self.replica.read(|state| state.audit_safe().max(state.audit_dropped()));
-        while let Some(last) = files.remove_oldest(now, safe, retention) {
-            tracing::info!(last, "old entries of the audit log are removed up to this number");
-        }
-        files.index_next()
+        let is_removing = files.remove_old(now, safe, retention);
+        files.index_next() || is_removing
     }
 
     /// Writes new entries, reports that now and then, and asks `peers` for those that this node never applied.

@@ -7,9 +7,10 @@ use trunk::TenantId;
 
 use super::Cluster;
 use crate::projection::{
-    AuditEntry, CdrFilter, CdrSearch, ProjectionError, Retention, Rollups, Unwritten, UsageError, UsageQuery,
-    UsageReport,
+    AuditEntry, CdrFilter, CdrSearch, Projection, ProjectionError, Retention, RollupFile, Rollups, Unwritten,
+    UsageError, UsageQuery, UsageReport,
 };
+use crate::replica::Replica;
 
 impl Cluster {
     /// Goes through CDRs step by step: those in the files, then those not yet written.
@@ -82,18 +83,14 @@ impl Cluster {
     /// audit log get the same retention. Returns whether more work may be pending. Blocks: call it repeatedly, on a thread that may block.
     pub fn tend_cdrs(&self, retention: Retention) -> bool {
         let projection = &self.shared.projection;
-        let on_two_disks =
-            |state: &crate::State| state.cdrs().next().map_or(state.cdrs_made(), |(first, _)| first - 1);
         let is_summing = self.tend_rollups();
         let (now, safe) = (
             self.shared.seams.clock.wall(),
-            self.read(on_two_disks).min(Rollups::from(projection).summed_on_disk()),
+            self.read(crate::State::cdrs_released).min(Rollups::from(projection).summed_on_disk()),
         );
-        while let Some(last) = projection.remove_oldest(now, safe, retention) {
-            tracing::info!(last, "old call detail records are removed up to this number");
-        }
+        let is_removing = projection.remove_old(now, safe, retention);
         let has_audit_work = self.shared.tend_audit_files(now, retention);
-        projection.index_next() || is_summing || has_audit_work
+        projection.index_next() || is_summing || is_removing || has_audit_work
     }
 
     /// The usage of the first `made` CDRs, where `made` is what the state has said. Blocks while it reads: for a thread
@@ -103,6 +100,14 @@ impl Cluster {
     /// The node can't give an exact answer.
     pub fn usage(&self, query: &UsageQuery, made: u64) -> Result<UsageReport, UsageError> {
         query.run(&Rollups::from(&self.shared.projection), made, &self.unwritten())
+    }
+
+    /// The next usage rollup that counts CDRs after this number, as its file has it. Blocks while it reads.
+    ///
+    /// # Errors
+    /// The file can't be read.
+    pub fn rollup_after(&self, seq: u64) -> Result<Option<RollupFile>, ProjectionError> {
+        Rollups::from(&self.shared.projection).file_after(seq)
     }
 
     /// The number of the last CDR in this node's files.
@@ -124,6 +129,18 @@ impl Cluster {
         let Some(wanted) = rollups.rollups_wanted(made).filter(|_| may_ask) else { return is_busy };
         linked.iter().for_each(|peer| raft.ask_rollups(NodeId(*peer), wanted.clone()));
         is_busy || !wanted.is_given_up(&rollups)
+    }
+}
+
+/// Reports CDR files that are ahead of the state of a node that has booted. They were restored too late.
+pub(super) fn check_numbers(files: &Projection, replica: &Replica) {
+    let written = files.durable();
+    let made = replica.read(crate::State::cdrs_made);
+    if (1..written).contains(&made) {
+        tracing::error!(
+            "the CDR files of this node end at {written}, but the cluster has made {made} records. They are another \
+             cluster's, and this node writes no new record until it is stopped and its cdrs-* and usage-* files are moved away"
+        );
     }
 }
 

@@ -7,13 +7,14 @@ use std::time::Duration;
 use env::{Disk, DiskOp, FileEntry, Lane};
 use machine::WallTime;
 
+use super::expiry::Expiry;
 use super::index::{self, Index};
-use super::{File, Inner, Part, Projection, Series, reader};
+use super::{File, Inner, Part, Projection, Series};
 
 /// The retention limits for CDR files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
-    /// A file is removed when its last call ended this long ago.
+    /// A CDR is removed when its call ended this long ago.
     pub age: Option<Duration>,
     /// The oldest go while all together take more bytes.
     pub bytes: Option<u64>,
@@ -30,12 +31,19 @@ pub(super) struct Old {
     delivered: Option<u64>,
     /// The file that an index is being made of.
     indexing: Option<u64>,
+    /// When a file was last split at its first unexpired line.
+    pub(super) split_at: Option<WallTime>,
 }
 
 impl Old {
     /// CDRs up to this number were removed here.
     pub(super) fn removed(&self) -> u64 {
         self.removed
+    }
+
+    /// Whether a file has CDRs that a sink lacks, or that are beyond `safe`.
+    pub(super) fn needs(&self, part: &Part, safe: u64) -> bool {
+        part.last > safe.min(self.delivered.unwrap_or(u64::MAX))
     }
 }
 
@@ -60,7 +68,7 @@ impl Inner {
     }
 
     /// The oldest file, if another follows it and no CDR before that one is still looked for.
-    fn oldest(&self) -> Option<Part> {
+    pub(super) fn oldest(&self) -> Option<Part> {
         let part = self.files_from(0).into_iter().next().filter(|part| part.last < u64::MAX)?;
         (self.gaps.complete_after(self.old.removed) >= part.last).then_some(part)
     }
@@ -128,20 +136,28 @@ impl Projection {
         true
     }
 
+    /// Removes what retention allows, and prepares the removal of expired lines that share a file with others. Returns
+    /// whether work is left. Blocks while it reads.
+    pub fn remove_old(self: &Arc<Self>, now: WallTime, safe: u64, retention: Retention) -> bool {
+        while let Some(last) = self.remove_oldest(now, safe, retention) {
+            tracing::info!(last, "old {} are removed up to this number", self.series.plural());
+        }
+        retention.age.is_some_and(|age| Expiry::new(self, now, age).split_oldest(safe))
+    }
+
     /// Removes the oldest file if it has expired or the size limit is exceeded, provided that its CDRs were delivered
     /// and are on two nodes' disks (true up to `safe`). Returns the number of the last removed CDR.
     pub fn remove_oldest(self: &Arc<Self>, now: WallTime, safe: u64, retention: Retention) -> Option<u64> {
         let (part, is_due) = {
             let inner = self.lock();
             let part = inner.oldest()?;
-            let needed_from = safe.min(inner.old.delivered.unwrap_or(u64::MAX)).saturating_add(1);
-            let is_needed = part.last >= needed_from;
+            let is_needed = inner.old.needs(&part, safe);
             let is_large = retention.bytes.is_some_and(|most| inner.bytes() > most);
             // One that was to go when this node ended goes now.
             let was_to_go = part.last <= inner.old.removed;
             (Some(part).filter(|_| was_to_go || !is_needed)?, was_to_go || is_large)
         };
-        if !is_due && !self.is_old(&part.file, now, retention.age?) {
+        if !is_due && !Expiry::new(self, now, retention.age?).covers(&part) {
             return None;
         }
         let mut inner = self.lock();
@@ -164,14 +180,6 @@ impl Projection {
         Some(part.last)
     }
 
-    /// Whether the last call of a file ended more than `age` ago.
-    fn is_old(&self, file: &File, now: WallTime, age: Duration) -> bool {
-        let age = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
-        let then = WallTime(now.0.saturating_sub(age)).to_rfc3339();
-        let line = reader::last_line(&*self.disk, &file.name, file.len).ok().flatten();
-        line.as_deref().and_then(|line| self.series.facts(line)).is_some_and(|facts| *facts.ended_at < *then)
-    }
-
     /// Writes down up to where files were removed, if that is not known yet.
     fn note_removed(self: &Arc<Self>) {
         let Old { removed, noted, .. } = self.lock().old;
@@ -184,8 +192,13 @@ impl Projection {
                 projection.lock().old.noted = removed;
             }
         };
-        let bytes = format!("{removed:020}\n").into_bytes();
+        let bytes = removed_text(removed).into_bytes();
         let op = DiskOp::Write { file: self.series.removed_file(), at: 0, bytes };
         self.disk.submit(Lane::Bulk, op, Box::new(done));
     }
+}
+
+/// The content of the file that has the number of the last removed line.
+pub(super) fn removed_text(number: u64) -> String {
+    format!("{number:020}\n")
 }

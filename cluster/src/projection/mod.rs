@@ -7,6 +7,8 @@
 
 mod audio;
 mod audit;
+mod backup;
+mod expiry;
 mod filter;
 mod gaps;
 mod growing;
@@ -25,6 +27,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use audit::AuditEntry;
+pub use backup::{RecordFiles, RollupFile};
 use env::{Disk, DiskOp, Lane};
 pub use filter::{CdrFilter, is_same_number, is_withheld};
 use gaps::Gaps;
@@ -156,12 +159,27 @@ impl Projection {
         }
         if number > inner.last + 1 {
             let (at, before) = (inner.pending.len(), inner.last);
+            inner.breaks.pop_back_if(|jump| jump.at == at);
             inner.breaks.push_back(Break { at, before, after: number });
             inner.gaps.open(before + 1, number - 1);
         }
         entry.push_line(number, &mut inner.pending);
         inner.pending.push(b'\n');
         inner.last = number;
+    }
+
+    /// Opens a gap for the lines up to this number that this node never applied. Otherwise only the next line would.
+    pub(crate) fn skip_to(&self, number: u64) {
+        let mut inner = self.lock();
+        if number <= inner.last || inner.writing || !inner.pending.is_empty() {
+            return;
+        }
+        let before = inner.last;
+        inner.gaps.open(before + 1, number);
+        // No line is pending, so only an earlier skip can have left a break.
+        inner.breaks = VecDeque::from([Break { at: 0, before, after: number + 1 }]);
+        inner.last = number;
+        inner.durable = number;
     }
 
     /// Hands what was taken to the disk. Called now and then: CDRs stay in the state meanwhile.

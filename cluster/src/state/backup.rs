@@ -1,6 +1,5 @@
-//! Backups: what of the state outlives its cluster. Those are the resources, the counts of the rate windows, balances, tokens of
-//! the API, prompts and where accounts are registered. Calls are not among them: their dialogs ended with their nodes, and their records are in
-//! the files of those.
+//! Backups: the part of the state that outlives its cluster. It has the resources, the counts of the rate windows, balances,
+//! statements, recent usage, API tokens, users, prompts and registrations. It has no calls, and no CDRs: those are in files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +9,7 @@ use record::HomeId;
 use serde::{Deserialize, Serialize};
 use trunk::{Kind, Name, Resources, Row, Scope, Word};
 
-use super::billing::{Bookkeeper, Part};
+use super::billing::{Bookkeeper, BooksRow, Part};
 use super::homes::Home;
 use super::prompts::{Piece, Prompts};
 use super::roster::Roster;
@@ -23,6 +22,7 @@ use crate::balance::Balance;
 use crate::billing::Journal;
 use crate::command::Refused;
 use crate::registration::{Binding, Device};
+use crate::statement::{SavedUsage, Statements};
 use crate::user::{User, UserOrder};
 use crate::v2::{Frozen as _, OldRestore};
 
@@ -39,6 +39,10 @@ pub struct Restore {
     users: Vec<User>,
     rights: Vec<(Principal, Right)>,
     journals: Vec<(Name, Arc<Journal>)>,
+    statements: Statements,
+    usage: Option<SavedUsage>,
+    /// The number of the last line that each sink had got.
+    delivered: Vec<(Name, u64)>,
     prompts: Prompts,
     domain: Option<String>,
 }
@@ -66,6 +70,8 @@ pub(crate) enum Kept {
     GatewayWindows(Name, Box<Windows>),
     Right(Principal, Right),
     FormerTenant(trunk::FormerTenantRow),
+    Books(BooksRow),
+    Delivered(Name, u64),
 }
 
 impl Restore {
@@ -117,7 +123,12 @@ impl Restore {
         let tokens = state.tokens().cloned().collect();
         let users = state.users.iter().cloned().collect();
         let journals = state.journals().clone().into_iter().collect();
+        let progress = |sink: &Name| Some((sink.clone(), state.sink(sink)?.delivered));
+        let delivered = state.resources.sinks.keys().filter_map(progress).collect();
         Ok(Restore {
+            statements: state.statements().clone(),
+            usage: state.saved_usage().cloned(),
+            delivered,
             resources: state.resources,
             windows,
             gateway_windows,
@@ -139,6 +150,11 @@ impl Restore {
         }
         if !version.has_rights() {
             self.rights.clear();
+        }
+        if !version.closes_months() {
+            self.statements = Statements::default();
+            self.usage = None;
+            self.delivered.clear();
         }
         let former_tenants = if version.separates_tenants() {
             self.resources.former_tenants.clone()
@@ -162,6 +178,8 @@ impl Restore {
             .chain(self.prompts.into_pieces().map(Kept::Prompt))
             .chain(self.balances.into_iter().map(|(tenant, it)| Kept::Balance(tenant, Box::new(it))))
             .chain(self.journals.into_iter().map(|(tenant, it)| Kept::Journal(tenant, it)))
+            .chain(BooksRow::all(self.statements, self.usage).map(Kept::Books))
+            .chain(self.delivered.into_iter().map(|(sink, seq)| Kept::Delivered(sink, seq)))
             .chain(self.users.into_iter().map(Box::new).map(Kept::User))
             .chain(self.tokens.into_iter().map(Box::new).map(Kept::Token))
             .chain(self.rights.into_iter().map(|(principal, right)| Kept::Right(principal, right)));
@@ -171,6 +189,16 @@ impl Restore {
     /// The balances of its tenants.
     pub fn balances(&self) -> &[(Name, Balance)] {
         &self.balances
+    }
+
+    /// Its closed statements.
+    pub const fn statements(&self) -> &Statements {
+        &self.statements
+    }
+
+    /// Its usage. Backups from before version 16 have none.
+    pub const fn usage_mut(&mut self) -> Option<&mut SavedUsage> {
+        self.usage.as_mut()
     }
 
     /// The tokens of its API.
@@ -197,17 +225,30 @@ impl Restore {
 impl State {
     /// A snapshot of only the state that outlives the cluster, as lazily produced chunks.
     pub fn backup(&self) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
-        self.backup_under(None)
+        self.at_rest().into_backup(None, None)
     }
 
-    /// The same, with the `sip.domain` of the node that makes it.
-    pub fn backup_under(&self, domain: Option<&str>) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
+    /// The backup of a state [at rest](State::at_rest), with its usage and the `sip.domain` of the node that makes it.
+    pub fn into_backup(
+        mut self,
+        domain: Option<&str>,
+        usage: Option<SavedUsage>,
+    ) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
         // An older program accepts the bare label only.
         let label = match domain.filter(|_| self.version().has_stages()) {
             Some(domain) => [LABEL, b" ", domain.as_bytes()].concat(),
             None => LABEL.to_vec(),
         };
-        let kept = State {
+        if self.version().closes_months() {
+            self.billing.set_saved_usage(usage);
+        }
+        self.into_snapshot(label)
+    }
+
+    /// The part of this state that outlives the cluster.
+    pub fn at_rest(&self) -> State {
+        State {
+            sinks: if self.version().closes_months() { self.sinks.clone() } else { Default::default() },
             time: self.time,
             calendar: self.calendar.clone(),
             resources: self.resources.clone(),
@@ -222,8 +263,7 @@ impl State {
             prompts: self.prompts.clone(),
             apply_version: self.apply_version,
             ..State::default()
-        };
-        kept.into_snapshot(label)
+        }
     }
 
     /// Whether it has no resources and no calls.
@@ -266,6 +306,12 @@ impl State {
             Kept::Journal(tenant, journal) => {
                 self.billing.take(Part::Journal(tenant.clone(), journal.clone()));
                 Bookkeeper::of(self).note_restored();
+            }
+            Kept::Books(row) => Bookkeeper::of(self).put_back(row.clone()),
+            Kept::Delivered(sink, seq) => {
+                // Restored CDR files are not delivered a second time.
+                let delivered = self.made_for(sink).min(*seq);
+                self.sinks.begin(sink, self.resources.version, delivered);
             }
             Kept::Prompt(piece) if piece.key().has_owner(&self.resources) => self.prompts.put(piece),
             // Its tenant was deleted during the upload.

@@ -1,4 +1,4 @@
-//! Tenants' journals, and the alerts about their money.
+//! Tenants' journals and statements, and the alerts about their money.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use crate::balance::Payment;
 use crate::billing::{AlertKind, BillingOrder, DAY_MS, Holding, Journal, TenantAlert};
 use crate::codec;
 use crate::command::Refused;
+use crate::statement::{ClosedStatement, SavedUsage, Statements, StatementsHead, UsageExtent, UsageSum};
 use crate::unpriced::UnpricedCall;
 
 /// The billing part of the state. Its changes are added to the state's `history` digest.
@@ -29,8 +30,11 @@ pub(super) struct Billing {
     /// The last alerts that were raised or cleared, for sinks, and how many there ever were.
     log: Vector<Logged>,
     made: u64,
-    /// When a backup was restored. It has no CDRs.
+    /// When a backup without usage was restored.
     restored_at: Option<WallTime>,
+    statements: Statements,
+    /// The usage of a backup, or of the one that was restored.
+    saved_usage: Option<SavedUsage>,
 }
 
 /// A part of [`Billing`] in a snapshot.
@@ -43,6 +47,33 @@ pub(super) enum Part {
     /// Since version 15, as is the next.
     Unpriced(Arc<UnpricedCall>),
     LoggedUnpriced(Arc<UnpricedCall>, Option<WallTime>),
+    /// Since version 16.
+    Books(BooksRow),
+}
+
+/// A row of the statements or of the saved usage, in a snapshot or a restore.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum BooksRow {
+    StatementsHead(StatementsHead),
+    Statement(Arc<ClosedStatement>),
+    UsageExtent(UsageExtent),
+    /// After the extent.
+    Usage(Name, Arc<Vec<UsageSum>>),
+}
+
+impl BooksRow {
+    /// The rows of statements and saved usage.
+    pub(super) fn all(
+        statements: Statements,
+        usage: Option<SavedUsage>,
+    ) -> impl Iterator<Item = BooksRow> + Send {
+        let (head, statements) = statements.into_rows();
+        let usage = usage.into_iter().flat_map(|usage| {
+            let sums = usage.sums.into_iter().map(|(tenant, sums)| BooksRow::Usage(tenant, sums));
+            std::iter::once(BooksRow::UsageExtent(usage.extent)).chain(sums)
+        });
+        head.map(BooksRow::StatementsHead).into_iter().chain(statements.map(BooksRow::Statement)).chain(usage)
+    }
 }
 
 /// An alert that was raised or cleared.
@@ -65,6 +96,7 @@ impl Billing {
                 Logged::Tenant(alert) => Part::Logged(alert),
                 Logged::Unpriced(call, cleared_at) => Part::LoggedUnpriced(call, cleared_at),
             }))
+            .chain(BooksRow::all(self.statements, self.saved_usage).map(Part::Books))
     }
 
     pub(super) fn take(&mut self, part: Part) {
@@ -75,12 +107,38 @@ impl Billing {
             Part::Logged(alert) => self.log.push_back(Logged::Tenant(alert)),
             Part::Unpriced(call) => drop(self.unpriced.insert(call.trunk.clone(), call)),
             Part::LoggedUnpriced(call, cleared_at) => self.log.push_back(Logged::Unpriced(call, cleared_at)),
+            Part::Books(row) => self.take_books(row),
         }
     }
 
-    /// The journals alone, for a backup.
+    fn take_books(&mut self, row: BooksRow) {
+        match row {
+            BooksRow::StatementsHead(head) => self.statements.put_head(&head),
+            BooksRow::Statement(statement) => self.statements.put(statement),
+            BooksRow::UsageExtent(extent) => {
+                self.saved_usage = Some(SavedUsage { extent, ..SavedUsage::default() })
+            }
+            BooksRow::Usage(tenant, sums) => {
+                self.saved_usage.get_or_insert_default().sums.insert(tenant, sums);
+            }
+        }
+    }
+
+    /// The journals and statements alone, for a backup.
     pub(super) fn at_rest(&self) -> Billing {
-        Billing { journals: self.journals.clone(), ..Billing::default() }
+        Billing { journals: self.journals.clone(), statements: self.statements.clone(), ..Billing::default() }
+    }
+
+    pub(super) const fn statements(&self) -> &Statements {
+        &self.statements
+    }
+
+    pub(super) const fn saved_usage(&self) -> Option<&SavedUsage> {
+        self.saved_usage.as_ref()
+    }
+
+    pub(super) fn set_saved_usage(&mut self, usage: Option<SavedUsage>) {
+        self.saved_usage = usage;
     }
 
     fn journal(&mut self, tenant: &Name) -> &mut Journal {
@@ -215,6 +273,12 @@ impl<'a> Bookkeeper<'a> {
                     self.billing.clear_unpriced(call, *at);
                 }
             }
+            BillingOrder::Close(statements) => {
+                for statement in statements {
+                    self.billing.statements.close(statement);
+                }
+            }
+            BillingOrder::DeleteStatements(month) => self.billing.statements.delete_before(month),
         }
         self.add_to_history(order);
     }
@@ -293,6 +357,18 @@ impl<'a> Bookkeeper<'a> {
     /// Notes that a backup with balances or journals is restored.
     pub(super) fn note_restored(&mut self) {
         self.billing.restored_at = Some(self.now);
+    }
+
+    /// Puts back a row of a backup. They follow its balances and journals.
+    pub(super) fn put_back(&mut self, mut row: BooksRow) {
+        if let BooksRow::UsageExtent(extent) = &mut row {
+            // The gaps say more exactly what is missing. The last one began with the backup, and ends now.
+            self.billing.restored_at = None;
+            for (_, end) in &mut extent.gaps {
+                *end = self.now.min(*end);
+            }
+        }
+        self.billing.take_books(row);
     }
 
     fn add_to_history(&mut self, change: &impl Serialize) {

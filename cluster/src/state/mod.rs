@@ -308,6 +308,11 @@ impl State {
         self.cdrs.from(number)
     }
 
+    /// The CDRs up to this number are on enough disks, and have left the state.
+    pub(crate) fn cdrs_released(&self) -> u64 {
+        self.cdrs().next().map_or(self.cdrs_made(), |(first, _)| first - 1)
+    }
+
     /// The total number of CDRs ever made, which is the number of the last one.
     pub fn cdrs_made(&self) -> u64 {
         self.cdrs.made()
@@ -562,7 +567,17 @@ impl State {
         self.billing.journals()
     }
 
-    /// When a backup was restored: the CDRs before it are not in this cluster.
+    /// The closed statements.
+    pub fn statements(&self) -> &crate::Statements {
+        self.billing.statements()
+    }
+
+    /// The usage of the backup that was restored, beyond that of this cluster's CDRs.
+    pub fn saved_usage(&self) -> Option<&crate::SavedUsage> {
+        self.billing.saved_usage()
+    }
+
+    /// When a backup without usage was restored: the calls before it are unknown.
     pub fn restored_at(&self) -> Option<machine::WallTime> {
         self.billing.restored_at()
     }

@@ -35,12 +35,17 @@ impl Sinks {
         for (name, sink) in &resources.sinks {
             if !self.all.contains_key(name) {
                 let delivered = if sink.start == Start::Next { made(name) } else { 0 };
-                let born = resources.version;
-                let begun =
-                    SinkProgress { born, delivered, node: None, errors: 0, fails: false, error: None };
-                self.set(name, Some(begun));
+                self.begin(name, resources.version, delivered);
             }
         }
+    }
+
+    /// Begins with a sink that the resources of version `born` have added, and that has the lines up to `delivered`.
+    pub(super) fn begin(&mut self, name: &Name, born: u64, delivered: u64) {
+        self.set(
+            name,
+            Some(SinkProgress { born, delivered, node: None, errors: 0, fails: false, error: None }),
+        );
     }
 
     /// Records a node's report; `is_its` if that node is the deliverer. Progress is capped at `made` records.

@@ -144,7 +144,11 @@ gates! {
         /// Whether the calls to a gateway are counted in rate windows.
         counts_gateway_calls,
         /// Whether a placed call holds a channel, which passes to a later leg to its own trunk.
-        passes_channels
+        passes_channels,
+        /// Whether months can be closed, and backups have usage and the progress of sinks.
+        closes_months,
+        /// Whether a cluster without CDRs continues the numbers of the CDR files that a node has.
+        adopts_records
     }
 }
 

@@ -12,11 +12,29 @@ use crate::failure::{Failure, Result};
 use crate::report::Report;
 
 /// `banyan backup`.
-pub fn backup(client: &Client, path: &Path, report: Report) -> Result {
-    let bytes = client.download("/v1/backup")?;
+pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Report) -> Result {
+    let mut response = client.open("/v1/backup")?;
+    let lacks_usage = response.headers().get("banyan-usage-since").is_none_or(|since| since == "none");
+    let bytes = response.body_mut().with_config().limit(u64::MAX).read_to_vec();
+    let bytes = bytes.map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
     write(path, &bytes).map_err(|error| Failure::No(format!("cannot write {}: {error}", path.display())))?;
     let (file, bytes) = (path.display().to_string(), bytes.len());
-    report.print(&format!("{file}: {bytes} bytes"), &json!({"file": file, "bytes": bytes}));
+    let mut text = format!("{file}: {bytes} bytes");
+    let mut object = json!({"file": file, "bytes": bytes});
+    // The records come second, so that they include all that the file's balances have paid for.
+    if let Some(folder) = records {
+        let saved = crate::record_backup::save(client, folder)?;
+        text +=
+            &format!("\n{}: {} new record(s), up to seq {}", folder.display(), saved.added, saved.last_seq);
+        object["records"] = json!({"added": saved.added, "last_seq": saved.last_seq});
+    }
+    report.print(&text, &object);
+    if lacks_usage {
+        eprintln!(
+            "warning: the file has no usage, so the statements of open months would have no calls after a restore. A \
+             node runs an older program, or this node is still fetching records; its log says so"
+        );
+    }
     eprintln!(
         "note: passwords of gateways and sinks are encrypted in it. Keep their key too: the file that cluster.secret_file \
          names, or on a single node secret.key in its data_dir"
@@ -51,7 +69,7 @@ pub fn restore(client: &Client, path: &Path, report: Report) -> Result {
 }
 
 /// Writes atomically, readable by the owner only: the file holds password hashes.
-fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut part = path.as_os_str().to_owned();
     part.push(".part");
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part)?;

@@ -200,14 +200,17 @@ pub enum Command {
         1 no, 2 bad usage, 3 not reachable or no quorum."
     )]
     Node(NodeCommand),
-    /// Write what outlives a cluster into a file: resources, counts of rate limits, balances, registrations
+    /// Write what outlives a cluster into a file: resources, balances, statements, recent usage, registrations
     #[command(
-        after_help = "Example:\n  banyan backup banyan-2026-11-30.backup\n\nThe file holds what passwords are \
+        after_help = "Example:\n  banyan backup banyan-2026-11-30.backup --records records/\n\nThe file holds what passwords are \
         checked against: keep it as you keep cluster.secret_file, and keep that too."
     )]
     Backup {
         /// The file to write
         file: PathBuf,
+        /// Also add the call detail records to this folder, unless it has them
+        #[arg(long, value_name = "DIR")]
+        records: Option<PathBuf>,
         #[command(flatten)]
         report: Report,
     },
@@ -268,6 +271,9 @@ pub enum Command {
         easycall --month 2026-12 --zone Europe/Amsterdam -o json"
     )]
     Statement(crate::usage::StatementArgs),
+    /// Close a month into numbered statements, list them, or delete old ones
+    #[command(subcommand, after_help = "Example:\n  banyan month close 2026-12 --provider \"Example BV\"")]
+    Month(crate::month::MonthCommand),
     /// Check a trunk for common faults, and suggest fixes
     #[command(
         after_help = "Example:\n  banyan doctor easycall-ams\n\nIt looks up the names of its targets, asks them by OPTIONS, \
@@ -628,6 +634,12 @@ pub enum NodeCommand {
         #[command(flatten)]
         report: Report,
     },
+    /// Copy the call detail records of a backup into the empty data_dir of a new cluster's first node
+    #[command(
+        after_help = "Example:\n  banyan node restore-records records/ --config /etc/banyan/node.toml\n\nThen start \
+        this node before the others, and run `banyan restore`."
+    )]
+    RestoreRecords(crate::record_backup::RestoreArgs),
     /// Go on with this node alone, after the disks of most nodes are lost; its server is stopped
     #[command(
         after_help = "Example:\n  banyan node alone --config /etc/banyan/node.toml          # what may be lost\n  banyan node \

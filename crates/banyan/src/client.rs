@@ -108,6 +108,15 @@ impl Client {
         )
     }
 
+    /// POST of a long order that may be sent twice. It goes to another node if one fails.
+    pub fn post_repeatable(&self, path: &str, body: &Value) -> Result<Value> {
+        self.finish(self.send(Effect::Reads, |endpoint| {
+            let request = self.agent.post(format!("{endpoint}{path}")).content_type("application/json");
+            let config = request.config().timeout_global(Some(SEARCH_MAX)).timeout_connect(Some(TIMEOUT));
+            self.with_token(config.build()).send(body.to_string())
+        }))
+    }
+
     /// POST of resources or a backup. The node answers when it has taken all of it, or has stopped making progress.
     pub fn upload(&self, path: &str, kind: &str, body: &[u8], limit: usize) -> Result<Value> {
         let mib = |bytes: usize| bytes.div_ceil(1 << 20);

@@ -17,7 +17,7 @@ pub struct Endpoints {
 /// Whether a request may be sent twice.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// It changes nothing.
+    /// It changes nothing, or nothing more if it is repeated.
     Reads,
     /// It goes to another node only if no connection was made.
     Writes,

@@ -24,6 +24,7 @@ mod keys;
 mod ladder;
 mod load;
 mod members;
+mod month;
 mod networks;
 mod numbers;
 mod orders;
@@ -32,6 +33,7 @@ mod pay;
 mod plan;
 mod prompt;
 mod rate;
+mod record_backup;
 mod recording;
 mod recordings;
 mod records;
@@ -103,7 +105,9 @@ fn run(cli: Cli) -> Result {
         Command::Explain(args) => explain::explain(&args),
         Command::Load(command) => load::run(&command),
         Command::Demo(command) => demo::run(&command),
-        Command::Backup { file, report } => backup::backup(&client(), &file, report),
+        Command::Backup { file, records, report } => {
+            backup::backup(&client(), &file, records.as_deref(), report)
+        }
         Command::Restore { file, report } => backup::restore(&client(), &file, report),
         Command::Config(ConfigCommand::Init) => {
             output::say(config::NODE_TEMPLATE);
@@ -125,6 +129,7 @@ fn run(cli: Cli) -> Result {
         Command::Pay(args) => pay::pay(&client(), &args),
         Command::Usage(args) => usage::usage(&client(), &args),
         Command::Statement(args) => usage::statement(&client(), &args),
+        Command::Month(command) => month::run(&client(), &command),
         Command::Route { trunk, number, from, at, output } => {
             route::route(&client(), &trunk, &number, [("from", from), ("at", at)], output)
         }

@@ -46,6 +46,7 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
         NodeCommand::NewSecret { current, new, report } => crate::keys::new_secret(current, new, *report),
         // These work on the disk of a stopped node, without the API.
         NodeCommand::Rebuild { config, report } => repair::rebuild(config, *report),
+        NodeCommand::RestoreRecords(args) => crate::record_backup::restore(args),
         NodeCommand::Alone { config, yes, report } => repair::alone(config, *yes, *report),
     }
 }

@@ -44,7 +44,7 @@ pub struct StatementArgs {
     /// The month, as 2026-12 [default: the current one]
     #[arg(long, value_name = "MONTH")]
     month: Option<String>,
-    /// The time zone in which the month begins and ends [default: UTC]
+    /// The time zone in which the month begins and ends [default: that of the closed statement, else UTC]
     #[arg(long, visible_aliases = ["time-zone", "tz"], alias = "timezone", value_name = "ZONE")]
     zone: Option<String>,
     /// Output format
@@ -171,7 +171,8 @@ fn warn_if_incomplete(answer: &Value) {
     }
 }
 
-fn query<'a>(all: impl Iterator<Item = (&'a str, &'a Option<String>)>) -> String {
+/// The query string of the parameters that are given.
+pub fn query<'a>(all: impl Iterator<Item = (&'a str, &'a Option<String>)>) -> String {
     let given = all.filter_map(|(name, value)| Some(format!("{name}={}", escape(value.as_ref()?))));
     given.collect::<Vec<_>>().join("&")
 }

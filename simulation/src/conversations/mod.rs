@@ -163,6 +163,10 @@ impl Conversations {
         for (at, found) in self.neighbours.iter().flat_map(|neighbours| &neighbours.violations) {
             oracle.found(*at, neighbours::APART, found.clone());
         }
+        for (at, found) in self.neighbours.iter().flat_map(|neighbours| &neighbours.month_closing.violations)
+        {
+            oracle.found(*at, neighbours::closing::NUMBERED, found.clone());
+        }
         if self.neighbours.as_ref().is_some_and(|neighbours| !neighbours.is_over()) {
             oracle.found(
                 world.clock.now(),

@@ -92,6 +92,7 @@ mod t60_sink_keys;
 mod t60_sinks;
 mod t60_sinks_away;
 mod t60_sizes;
+mod t60_statements;
 mod t60_usage;
 mod t60_windows;
 mod t70_console_scale;

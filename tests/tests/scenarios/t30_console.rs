@@ -42,3 +42,8 @@ fn t30_a_menu_is_built_and_a_number_forwarded_in_the_console() {
 fn t30_a_call_with_bad_audio_is_found_in_the_console() {
     run("audio.test.mjs");
 }
+
+#[test]
+fn t30_a_month_is_closed_in_the_console() {
+    run("statements.test.mjs");
+}

@@ -6,7 +6,8 @@ use machine::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::figures::Figures;
-use super::record::{NAMES, Record};
+use super::grouping::Dimension;
+use super::record::{NAMES, RECEIVED, Record};
 use crate::codec;
 
 /// What a rollup covers. Block `index` has the numbers from `index * BLOCK + 1` to `(index + 1) * BLOCK`.
@@ -66,6 +67,18 @@ pub(super) struct Body {
     /// The texts that keys refer to, counted from 1. Key 0 is no text.
     pub(super) names: Vec<String>,
     pub(super) rows: Vec<(Key, Figures)>,
+}
+
+impl Body {
+    /// The number of CDRs in the quarter-hours that are `wanted`.
+    pub(super) fn count_calls(&self, wanted: impl Fn(i64) -> bool) -> u64 {
+        // A call to another tenant has a second row.
+        let received = self.names.iter().position(|name| name == RECEIVED).map(|at| at as u32 + 1);
+        let is_counted = |(quarter, names): &Key| {
+            wanted(*quarter) && Some(names[Dimension::Direction as usize]) != received
+        };
+        self.rows.iter().filter(|(key, _)| is_counted(key)).map(|(_, figures)| figures.calls).sum()
+    }
 }
 
 /// A quarter-hour since 1970, and the numbers of [`Names`](super::record::Names).

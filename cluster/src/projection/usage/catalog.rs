@@ -8,7 +8,7 @@ use env::{DiskOp, Lane};
 
 use super::Rollups;
 use super::block::{self, BLOCK, Body, Head};
-use crate::projection::{ProjectionError, Series};
+use crate::projection::{ProjectionError, RollupFile, Series};
 
 /// The heads of all rollups, by block.
 #[derive(Default)]
@@ -155,6 +155,20 @@ impl Rollups {
         }
     }
 
+    /// The file of the first rollup that counts a CDR after this number.
+    pub(crate) fn file_after(&self, seq: u64) -> Result<Option<RollupFile>, ProjectionError> {
+        self.read_catalog()?;
+        let next =
+            self.catalog().heads(seq / BLOCK, u64::MAX).find(|head| head.count > 0 && head.up_to > seq);
+        let Some(Head { index, .. }) = next else { return Ok(None) };
+        let bytes = self.rollup_bytes(index)?.map(Arc::unwrap_or_clone);
+        bytes.and_then(RollupFile::read).map(Some).ok_or_else(|| {
+            self.catalog().entries.remove(&index);
+            let error = io::Error::new(io::ErrorKind::InvalidData, "it is damaged, and is made again");
+            ProjectionError { series: Series::Cdrs, file: name_of(index).to_string(), error }
+        })
+    }
+
     /// A block's rollup. A damaged one is forgotten, so that it is made or fetched again.
     pub(super) fn rollup(&self, index: u64) -> Result<(Head, Body), ProjectionError> {
         let known = self.catalog().head(index);
@@ -206,6 +220,12 @@ impl Rollups {
     pub(crate) fn summed_on_disk(&self) -> u64 {
         self.catalog().written()
     }
+}
+
+/// The name of a rollup's file, the number up to which it sums, and the end of its block. `None` if it is damaged.
+pub(in crate::projection) fn rollup_head(bytes: &[u8]) -> Option<(String, u64, u64)> {
+    let head = block::check(bytes)?;
+    Some((name_of(head.index).to_string(), head.up_to, head.end()))
 }
 
 /// A file is named after the first number of its block.

@@ -74,13 +74,13 @@ impl<'a> Grouping<'a> {
         let mut numbers = vec![0; body.names.len()];
         let mut period = (i64::MIN, 0);
         let received = number(&RECEIVED.to_owned());
-        let is_for_one_tenant = query.only.iter().any(|(by, _)| *by == Dimension::Tenant);
+        let with_received = query.with_received || query.only.iter().any(|(by, _)| *by == Dimension::Tenant);
         for ((quarter, names), figures) in &body.rows {
             if !quarters.contains(quarter) || only.iter().any(|(place, number)| names[*place] != *number) {
                 continue;
             }
             let is_received = Some(names[DIRECTION]) == received;
-            if is_received && !is_for_one_tenant {
+            if is_received && !with_received {
                 continue;
             }
             if let Some(start) = query.period.as_ref().filter(|_| period.0 != *quarter) {
@@ -114,13 +114,17 @@ impl<'a> Grouping<'a> {
             cost_currency: text(key[COST_CURRENCY]),
             figures,
         };
-        let mut rows: Vec<UsageRow> = self.groups.into_iter().map(row).collect();
-        rows.sort_unstable_by(|a, b| a.order().cmp(&b.order()));
-        rows.chunk_by(|a, b| (a.period, &a.names) == (b.period, &b.names)).flat_map(merged).collect()
+        UsageRow::merge(self.groups.into_iter().map(row).collect())
     }
 }
 
 impl UsageRow {
+    /// Orders rows, and adds up those of one group and currency.
+    pub fn merge(mut rows: Vec<UsageRow>) -> Vec<UsageRow> {
+        rows.sort_unstable_by(|a, b| a.order().cmp(&b.order()));
+        rows.chunk_by(|a, b| (a.period, &a.names) == (b.period, &b.names)).flat_map(merged).collect()
+    }
+
     fn order(&self) -> impl Ord {
         (self.period, &self.names, &self.currency, &self.cost_currency)
     }

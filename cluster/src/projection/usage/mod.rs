@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use super::Projection;
 
-pub(super) use catalog::Catalog;
+pub(super) use catalog::{Catalog, rollup_head};
 pub(crate) use exchange::{RollupsFound, RollupsWanted};
 pub use figures::Figures;
 pub use grouping::{Dimension, UsageRow};

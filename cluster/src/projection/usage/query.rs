@@ -7,7 +7,7 @@ use machine::WallTime;
 use thiserror::Error;
 
 use super::Rollups;
-use super::block::{self, Body, Builder, Head, QUARTER_MS, quarter_of};
+use super::block::{self, Builder, Head, QUARTER_MS, quarter_of};
 use super::grouping::{Dimension, Grouping, UsageRow};
 use super::record::Record;
 use crate::projection::{ProjectionError, Unwritten, line};
@@ -32,6 +32,8 @@ pub struct UsageQuery {
     pub is_by_minute: bool,
     /// Whether rows are kept apart by the currency of the cost. Without it, `cost` has no meaning.
     pub with_cost: bool,
+    /// Whether each tenant has the calls that it received from other tenants. A query for one tenant always has them.
+    pub with_received: bool,
     /// The most rows that are wanted.
     pub rows_max: Option<usize>,
 }
@@ -136,41 +138,56 @@ impl Run<'_> {
         if self.touches(&head) {
             let body;
             (head, body) = self.rollups.rollup(head.index)?;
-            if self.query.is_by_minute || self.is_cut(&body) {
-                if self.records(Head::empty(head.index), head.up_to)?.count != head.count {
-                    return Err(UsageError::Inexact);
-                }
-            } else {
-                self.grouping.add(&body, &self.quarters, None);
+            let whole = self.whole_quarters();
+            self.grouping.add(&body, &whole, None);
+            let is_cut = |quarter: i64| self.quarters.contains(&quarter) && !whole.contains(&quarter);
+            let expected = body.count_calls(is_cut);
+            if expected > 0 && self.records(Head::empty(head.index), head.up_to, &whole)?.1 != expected {
+                return Err(UsageError::Inexact);
             }
         }
         if head.up_to > made {
             return Err(UsageError::Behind);
         }
-        self.records(head, head.end().min(made))
+        Ok(self.records(head, head.end().min(made), &(0..0))?.0)
     }
 
     fn touches(&self, head: &Head) -> bool {
         head.quarters.is_some_and(|(first, last)| first < self.quarters.end && last >= self.quarters.start)
     }
 
-    /// Whether `since` or `until` lies inside a quarter-hour that has rows.
-    fn is_cut(&self, body: &Body) -> bool {
-        let bounds = [self.query.since, self.query.until].into_iter().flatten();
-        let mut cut = bounds.filter(|at| at.0.rem_euclid(QUARTER_MS) != 0).map(quarter_of);
-        cut.any(|quarter| body.rows.binary_search_by_key(&quarter, |((it, _), _)| *it).is_ok())
+    /// The quarter-hours that are taken from rollups. The others are cut by `since`, `until` or minutes.
+    fn whole_quarters(&self) -> Range<i64> {
+        if self.query.is_by_minute {
+            return 0..0;
+        }
+        let cuts =
+            |bound: Option<WallTime>| i64::from(bound.is_some_and(|at| at.0.rem_euclid(QUARTER_MS) != 0));
+        self.quarters.start + cuts(self.query.since)..self.quarters.end - cuts(self.query.until)
     }
 
-    /// Adds the CDRs that follow `head` up to a number, from the files and then from the state.
-    fn records(&mut self, mut head: Head, up_to: u64) -> Result<Head, UsageError> {
+    /// Adds the CDRs that follow `head` up to a number, from the files and then from the state, except those of the
+    /// `skipped` quarter-hours. Also returns the number of CDRs that it found in the query's other quarter-hours.
+    fn records(
+        &mut self,
+        mut head: Head,
+        up_to: u64,
+        skipped: &Range<i64>,
+    ) -> Result<(Head, u64), UsageError> {
         if head.up_to >= up_to {
-            return Ok(head);
+            return Ok((head, 0));
         }
+        let mut found = 0;
         let (UsageQuery { since, until, is_by_minute, .. }, after) = (self.query, head.up_to);
         let mut builders = BTreeMap::<Option<i64>, Builder>::new();
         let mut take = |number: u64, line: &[u8]| {
             let Some((ended_at, record)) = Record::read(line) else { return };
             head.count(number, ended_at);
+            let quarter = quarter_of(ended_at);
+            if skipped.contains(&quarter) || !self.quarters.contains(&quarter) {
+                return;
+            }
+            found += 1;
             if since.is_none_or(|it| ended_at >= it) && until.is_none_or(|it| ended_at < it) {
                 let minute = is_by_minute.then(|| ended_at.0 - ended_at.0.rem_euclid(60_000));
                 builders.entry(minute).or_default().add(ended_at, &record);
@@ -191,7 +208,7 @@ impl Run<'_> {
         for (minute, builder) in builders {
             self.grouping.add(&builder.finish(), &self.quarters, minute);
         }
-        Ok(head)
+        Ok((head, found))
     }
 }
 

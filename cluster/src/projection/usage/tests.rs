@@ -154,6 +154,30 @@ fn sums_are_the_same_before_and_after_summing_retention_and_a_restart() {
     }
 }
 
+/// Record n ends at minute 10 n. With a retention of 100 minutes, it is gone from minute 10 n + 101 on.
+#[test]
+fn expired_records_go_from_a_file_that_is_not_full_and_their_sums_stay() {
+    let disk = plain(1..=3);
+    let retention = Retention { age: Some(std::time::Duration::from_secs(6_000)), bytes: None };
+    for (now, expected) in [(110, &[1, 2, 3][..]), (111, &[2, 3]), (121, &[3]), (131, &[]), (500, &[])] {
+        // Each step begins with a restart.
+        for _ in 0..4 {
+            let projection = open(&disk);
+            rollups(&projection).sum_next().unwrap();
+            projection.remove_old(minute(now), rollups(&projection).summed_on_disk(), retention);
+        }
+        let files = disk.all.lock().unwrap().clone();
+        let lines = files.iter().filter(|(name, _)| name.ends_with(".jsonl"));
+        let lines = lines.flat_map(|(_, bytes)| bytes.split_inclusive(|byte| *byte == b'\n'));
+        let on_disk: Vec<u64> = lines.filter_map(crate::RecordFiles::number).collect();
+        assert_eq!(on_disk, expected, "at minute {now}");
+        let projection = open(&disk);
+        assert_eq!((projection.durable(), sum(&projection, ALL, 3).unwrap()), (3, (3, 6)));
+        // Minute 31 cuts the quarter-hour of the third record.
+        assert_eq!(sum(&projection, (0, 31), 3).ok(), expected.contains(&3).then_some((3, 6)));
+    }
+}
+
 #[test]
 fn no_record_is_removed_before_its_rollup_is_on_disk() {
     let disk = plain(1..=7);

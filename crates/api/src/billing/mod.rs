@@ -1,6 +1,7 @@
 //! Money: balances and payments, tariffs' rates, usage and statements.
 
 pub(crate) mod balances;
+pub(crate) mod currencies;
 pub(crate) mod rates;
 pub(crate) mod routes;
 pub(crate) mod statement;

@@ -18,6 +18,14 @@ pub(crate) fn routes() -> Vec<Route> {
         ),
         Route::get("/v1/usage", Own(Read), usage::usage)
             .named("get_usage", "calls, minutes, amounts, cost, ASR, ACD and PDD, in sums"),
+        Route::get("/v1/statements", Own(Read), statement::closed::list)
+            .named("list_statements", "the statements of closed months, in short"),
+        Route::post("/v1/statements", Cluster(Admin), statement::close::close).named(
+            "close_month",
+            r#"stores a numbered statement for each tenant, once: {"month": "2026-12", "provider": "Example BV"}"#,
+        ),
+        Route::delete("/v1/statements", Cluster(Admin), statement::closed::delete)
+            .named("delete_statements", "deletes the statements of old months"),
         Route::get("/v1/statements/{tenant}", Own(Read), statement::statement)
             .named("get_statement", "a tenant's fees, calls, payments and balance of a month")
             .gives(Content::json::<statement::Statement>()),

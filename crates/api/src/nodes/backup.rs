@@ -3,7 +3,6 @@
 use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::header;
 use axum::response::{IntoResponse, Json, Response};
 use cluster::{Restore, SnapshotError};
 use machine::museum::planted;
@@ -12,20 +11,28 @@ use serde_json::{Value, json};
 use trunk::{Kind, Word};
 
 use crate::access::Caller;
+use crate::billing::statement::saved_usage;
+use crate::billing::usage::Queries;
 use crate::http::large;
 use crate::problem::Problem;
 use crate::resources::fenced;
 use crate::uploads::Upload;
 
 /// GET /v1/backup.
-pub(crate) async fn backup(State(node): State<NodeHandle>) -> Response {
-    let chunks = node.cluster().read(|state| state.backup_under(Some(node.domain())));
+pub(crate) async fn backup(
+    State(node): State<NodeHandle>,
+    Extension(queries): Extension<Queries>,
+) -> Response {
+    let (state, usage) = saved_usage::for_backup(&node, &queries).await;
+    let since = usage.as_ref().map_or_else(|| "none".to_owned(), |usage| usage.extent.since.to_rfc3339());
+    let chunks = state.into_backup(Some(node.domain()), usage);
     let chunks = futures::stream::unfold(chunks, |mut chunks| async move {
         // Other requests are served between two chunks.
         tokio::task::yield_now().await;
         Some((Ok::<_, std::convert::Infallible>(chunks.next()?), chunks))
     });
-    ([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(chunks)).into_response()
+    let headers = [("content-type", "application/octet-stream"), ("banyan-usage-since", since.as_str())];
+    (headers, Body::from_stream(chunks)).into_response()
 }
 
 /// POST /v1/restore.
@@ -33,10 +40,11 @@ pub(crate) async fn restore(
     State(node): State<NodeHandle>,
     Extension(caller): Extension<Caller>,
     Extension(upload): Extension<Upload>,
+    Extension(queries): Extension<Queries>,
     body: Bytes,
 ) -> Result<Json<Value>, Problem> {
     let turn = upload.turn_up_to(usize::MAX).await;
-    let backup = turn.run(move |_| read(&body, &upload)).await??;
+    let mut backup = turn.run(move |_| read(&body, &upload)).await??;
     node.cluster().version_agreed().await;
     if !node.cluster().read(|state| state.version().has_stages()) {
         return Err(Problem::upgrade_needed(
@@ -49,6 +57,10 @@ pub(crate) async fn restore(
         return Err(Problem::upgrade_needed(format!(
             "a node runs an older program, which can't keep {tenant} apart from the first tenant of its name: upgrade all nodes first"
         )));
+    }
+    check_statements(&node, &backup)?;
+    if let Some(usage) = backup.usage_mut() {
+        saved_usage::prepare_restore(&node, &queries, usage).await?;
     }
     let resources: usize = Kind::ALL.iter().map(|kind| backup.resources().count(*kind)).sum();
 
@@ -77,6 +89,22 @@ pub(crate) async fn restore(
         Some(Err(refused)) => Err(Problem::conflict(refused.to_string())),
         None => Err(fenced()),
     }
+}
+
+/// Refuses a backup whose statements this cluster can't take unchanged.
+fn check_statements(node: &NodeHandle, backup: &Restore) -> Result<(), Problem> {
+    let (version, own) = node.cluster().read(|state| (state.version(), state.statements().clone()));
+    if backup.statements().last_number() > 0 && !version.closes_months() {
+        return Err(Problem::upgrade_needed(
+            "a node runs an older program, which can't store the backup's statements: upgrade all nodes first",
+        ));
+    }
+    if own.conflicts_with(backup.statements()) {
+        return Err(Problem::conflict(
+            "this cluster has closed other statements under the backup's numbers or months: start it with empty data_dirs",
+        ));
+    }
+    Ok(())
 }
 
 /// Reads a backup within half of the free memory, since the cluster builds a second copy. It has no fixed budget: a backup

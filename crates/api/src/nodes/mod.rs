@@ -5,4 +5,5 @@ pub(crate) mod certificates;
 pub(crate) mod hooks;
 pub(crate) mod keys;
 pub(crate) mod members;
+mod record_backup;
 pub(crate) mod routes;

@@ -3,7 +3,7 @@
 use cluster::Role::{Admin, Operate, Read};
 use serde_json::{Value, json};
 
-use super::{backup, certificates, members};
+use super::{backup, certificates, members, record_backup};
 use crate::calls::live;
 use crate::route::Access::Cluster;
 use crate::route::{Content, Route};
@@ -35,6 +35,12 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get("/v1/backup", Cluster(Admin), backup::backup)
             .named("backup", "what outlives the cluster, as a file for `restore`")
             .gives(Content::File("application/octet-stream")),
+        Route::get("/v1/backup/records", Cluster(Admin), record_backup::records)
+            .named("backup_records", "the call detail records as they are stored, one a line")
+            .gives(Content::File("application/x-ndjson")),
+        Route::get("/v1/backup/usage", Cluster(Admin), record_backup::usage)
+            .named("backup_usage", "the files of the usage rollups, each as a line with a string in base64")
+            .gives(Content::File("application/x-ndjson")),
         Route::post("/v1/restore", Cluster(Admin), backup::restore)
             .named("restore", "puts a backup into an empty cluster")
             .takes(Content::File("application/octet-stream"))

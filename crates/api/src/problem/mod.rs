@@ -172,6 +172,11 @@ impl Problem {
         Problem::new(Code::InvalidParameter, detail).at(name)
     }
 
+    /// The same problem, for a value that stands in the body and not in the query.
+    pub(crate) fn in_body(self) -> Problem {
+        if self.code == Code::InvalidParameter { Problem { code: Code::InvalidField, ..self } } else { self }
+    }
+
     /// 422: the file is wrong, at these places.
     pub(crate) fn file(problems: Vec<String>) -> Problem {
         let detail =

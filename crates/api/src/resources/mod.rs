@@ -347,6 +347,7 @@ pub(crate) async fn put_all(
         handover_warnings.extend(handover.into_iter().flatten());
         before.extend(set.resources.iter().skip(given).map(|new| resources.get(new.kind(), new.name())));
         flows::check_owners(&set.resources, &resources)?;
+        let mixed_currencies = crate::billing::currencies::check(&set.resources, &resources)?;
         // A tenant changes neither sources nor owners, and does not learn those of others.
         let conflicts = match caller.tenant {
             Some(_) => check_targets(node, &before, &set.resources, &resources).map(|()| Vec::new())?,
@@ -381,6 +382,7 @@ pub(crate) async fn put_all(
         let mut report = report(&applied, &before, &set, dry_run);
         report.warnings.extend(known_mistakes);
         report.warnings.extend(conflicts);
+        report.warnings.extend(mixed_currencies);
         report.warnings.extend(crate::billing::reused_name_warnings(node, &applied, &resources));
         report.warnings.extend(handover_warnings);
         report.warnings.extend(flows::missing_prompts(node, &set.resources).await);

@@ -48,7 +48,17 @@ declare namespace Api {
     tenant: string; currency: Maybe<string>; balance: string; credit: Maybe<string>; free: Maybe<string>;
     set_aside: string; spent_last_day: Maybe<string>; last_payments: Payment[];
   }
+  interface ClosedStatement {
+    number: number; tenant: string; tenant_id: string; month: string; zone: string; closed_at: string;
+    totals: { currency: string; total_rounded: string }[];
+  }
+  interface ClosedStatements extends List<ClosedStatement> { provider: Maybe<string>; zone: Maybe<string> }
+  interface MonthClosed {
+    items: ClosedStatement[]; already_closed: number; refused: { tenant_id: string; reason: string }[]; unrated: number;
+    remaining: number; next: Maybe<string>;
+  }
   interface Statement {
+    number?: number; closed_at?: string; provider?: string; calls?: unknown[]; zone: string;
     tenant: string; display_name: Maybe<string>; month: string; provisional: boolean; complete_since: Maybe<string>;
     fees: { item: string; tariff: string; monthly: string; days: number; amount: string; currency: string }[];
     usage: {
@@ -56,7 +66,7 @@ declare namespace Api {
       currency: Maybe<string>;
     }[];
     payments: { id: string; date: string; amount: string; currency: string }[];
-    totals: { currency: string; fees: string; calls: string; total: string; paid: string }[];
+    totals: { currency: string; fees: string; calls: string; total: string; total_rounded: string; paid: string }[];
     balance: Maybe<{ currency: string; opening: string; paid: string; calls: string; closing: string }>;
   }
   interface Call {

@@ -250,7 +250,8 @@ impl Customer {
 
     fn lists(&self) -> Vec<Request> {
         let name = self.place.name();
-        let shared = ["cdrs", "overview", "usage?by=tenant,trunk", "audit", "recordings", "balances"];
+        let shared =
+            ["cdrs", "overview", "usage?by=tenant,trunk", "audit", "recordings", "balances", "statements"];
         let paths = shared.into_iter().map(str::to_owned);
         let paths = paths.chain([format!("statements/{name}"), format!("trunks/{name}?describe=true")]);
         paths.map(|path| get(format!("/v1/{path}"))).collect()

@@ -2,6 +2,7 @@
 //!
 //! I-80: nothing that one receives, by HTTP or SIP, has a private value of the other or of a deleted one.
 
+pub(super) mod closing;
 mod customer;
 mod replacement;
 
@@ -15,6 +16,7 @@ use super::Tick;
 use super::numbers::{Number, Party, call_number};
 use crate::invariants::live_number;
 use crate::plan::{CALM, FIRST, Plan};
+use closing::Closing;
 use customer::{Customer, Place};
 use replacement::Replacement;
 
@@ -31,6 +33,7 @@ pub(super) struct Neighbours {
     rng: Rng,
     /// Whether no call is left, and the customers read everything once more.
     is_closing: bool,
+    pub month_closing: Closing,
     /// Each violation with its time.
     pub violations: Vec<(Instant, String)>,
 }
@@ -52,6 +55,7 @@ impl Neighbours {
             network,
             rng,
             is_closing: false,
+            month_closing: Closing::new(),
             violations: Vec::new(),
         }
     }
@@ -63,6 +67,7 @@ impl Neighbours {
     /// Lets the operator and the customers do what is due.
     pub fn poll(&mut self, tick: &Tick<'_>) {
         self.operate(tick);
+        self.month_closing.poll(tick);
         if tick.now >= self.call_at && tick.now < CALM {
             self.call_at = tick.now + Duration::from_millis(500 + self.rng.below(2_000));
             self.place_call(tick.now);
@@ -157,6 +162,7 @@ impl Neighbours {
         }
         if !is_any_left && !self.is_closing {
             self.is_closing = true;
+            self.month_closing.check(tick, true);
             for customer in &mut self.customers {
                 customer.read_all();
             }

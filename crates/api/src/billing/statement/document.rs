@@ -1,11 +1,22 @@
 //! A statement as the API gives it. Amounts are decimal numbers in text.
+//!
+//! Closed statements are stored in this form, so a new field must be optional.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// What a tenant has used, owes and paid in one month. Taxes are not included.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Statement {
+    /// Present once the month is closed. The numbers of all tenants' statements follow each other from 1
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) number: Option<u64>,
+    /// When the month was closed
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) closed_at: Option<String>,
+    /// The provider's name, once the month is closed
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) provider: Option<String>,
     pub(super) tenant: String,
     /// Its id, which no other tenant of that name has
     pub(super) tenant_id: String,
@@ -25,13 +36,32 @@ pub(crate) struct Statement {
     pub(super) totals: Vec<StatementTotal>,
     /// Null unless the tenant has `credit`, and has had it for all charged calls since the month began
     pub(super) balance: Option<StatementBalance>,
+    /// The answered calls, if the month was closed with them
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) calls: Option<Vec<StatementCall>>,
+}
+
+/// An answered call, with the fields of its record.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StatementCall {
+    pub(super) id: String,
+    pub(super) answered_at: String,
+    /// in, out or forward
+    pub(super) direction: String,
+    pub(super) from: Option<String>,
+    pub(super) to: String,
+    pub(super) destination: Option<String>,
+    pub(super) duration_ms: u64,
+    pub(super) billed_s: Option<u64>,
+    pub(super) amount: Option<String>,
+    pub(super) currency: Option<String>,
 }
 
 /// A recurring fee.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StatementFee {
     /// trunk or number
-    pub(super) item: &'static str,
+    pub(super) item: String,
     pub(super) tariff: String,
     /// The fee of one for a whole month
     pub(super) monthly: String,
@@ -42,7 +72,7 @@ pub(crate) struct StatementFee {
 }
 
 /// The answered calls to one destination.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StatementUsage {
     pub(super) destination: Option<String>,
     /// in, out or forward
@@ -56,7 +86,7 @@ pub(crate) struct StatementUsage {
 }
 
 /// A payment, or below zero a refund.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StatementPayment {
     pub(super) id: String,
     /// In the statement's zone
@@ -66,7 +96,7 @@ pub(crate) struct StatementPayment {
 }
 
 /// The month's sums in one currency.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StatementTotal {
     pub(super) currency: String,
     pub(super) fees: String,
@@ -74,10 +104,14 @@ pub(crate) struct StatementTotal {
     /// Fees and calls
     pub(super) total: String,
     pub(super) paid: String,
+    /// `total`, rounded half away from zero to the currency's minor unit, such as cents
+    pub(super) total_minor: i64,
+    /// The same as a decimal number
+    pub(super) total_rounded: String,
 }
 
 /// The balance that pays for calls: `closing` is `opening` plus `paid` less `calls`. Fees are not taken from it.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StatementBalance {
     pub(super) currency: String,
     pub(super) opening: String,

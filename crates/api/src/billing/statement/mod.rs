@@ -1,27 +1,31 @@
-//! GET /v1/statements/{tenant}: a tenant's month.
+//! Statements: a tenant's month, calculated while it is open, and stored once it is closed.
 
+mod calls;
+pub(crate) mod close;
+pub(crate) mod closed;
 mod document;
 mod fees;
 mod month;
 mod page;
+mod rounding;
+pub(crate) mod saved_usage;
 
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::http::header;
 use axum::response::{Html, IntoResponse, Json, Response};
-use cluster::{Dimension, UsageQuery};
+use cluster::{ClosedStatement, Dimension};
 use node::NodeHandle;
 use serde::Deserialize;
-
 use utoipa::ToSchema;
 
 use crate::access::Caller;
 use crate::billing::usage::{Calendar, Queries};
-use crate::http::Query;
+use crate::http::{Query, large};
 use crate::problem::Problem;
 use crate::view;
 pub(crate) use document::Statement;
-use month::{Account, Month};
+use month::{Account, Month, Usage};
 
 /// Which statement is wanted.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -29,7 +33,7 @@ use month::{Account, Month};
 pub(crate) struct StatementQuery {
     /// 2026-12; left out: the current month
     month: Option<String>,
-    /// The IANA time zone in which the month begins and ends; left out: UTC
+    /// The IANA time zone in which the month begins and ends; left out: that of the closed statement, else UTC
     zone: Option<String>,
     /// json, or html for a page to print; left out: json
     format: Option<String>,
@@ -43,10 +47,7 @@ pub(crate) async fn statement(
     Path(tenant): Path<String>,
     Query(wanted): Query<StatementQuery>,
 ) -> Result<Response, Problem> {
-    let unknown = || {
-        let tenant = trunk::clipped(&tenant);
-        Problem::not_found(format!("no tenant is called {tenant}; `banyan get tenants` lists them"))
-    };
+    let unknown = || unknown_tenant(&tenant);
     let id = view::asked_tenant(&node, &caller, Some(&tenant)).ok().flatten().ok_or_else(unknown)?;
     let is_page = match wanted.format.as_deref() {
         None | Some("json") => false,
@@ -54,20 +55,36 @@ pub(crate) async fn statement(
         Some(_) => return Err(Problem::parameter("format", "format: write json or html")),
     };
     let month = Month::read(wanted.month.as_deref(), Calendar::of(wanted.zone.as_deref())?, node.wall())?;
-    // Later calls are asked for too: the balance is calculated back from the present one.
-    let (begin, end) = (month.times.start, month.times.end);
-    let query = UsageQuery {
-        since: Some(begin),
-        only: vec![(Dimension::Tenant, id.key().to_string())],
-        by: vec![Dimension::Direction, Dimension::Destination],
-        period: Some(Box::new(move |at| if at < end { begin } else { end })),
-        ..UsageQuery::default()
-    };
-    let (account, _, report) = queries.run(&node, query, |state| Account::of(state, &id)).await?;
-    let statement = month.statement(&account.ok_or_else(unknown)?, &report);
-    if !is_page {
-        return Ok(Json(statement).into_response());
+    let closed = node.cluster().read(|state| state.statements().get(&id, &month.label()).cloned());
+    if let Some(closed) = closed.filter(|closed| wanted.zone.is_none() || closed.zone == month.zone()) {
+        return large::aside(move || closed_response(&closed, is_page)).await?;
     }
+    let mut query = month.query();
+    query.only.push((Dimension::Tenant, id.key().to_string()));
+    let (account, _, report) = queries.run(&node, query, |state| Account::of(state, &id)).await?;
+    let statement = month.statement(&account.ok_or_else(unknown)?, &Usage::new(report));
+    Ok(if is_page { page_response(&statement) } else { Json(statement).into_response() })
+}
+
+fn closed_response(closed: &ClosedStatement, is_page: bool) -> Result<Response, Problem> {
+    let damaged = |error: &dyn std::error::Error| {
+        Problem::internal(format!("statement {} can't be read: {error}", closed.number))
+    };
+    let json = closed::unpack(closed).map_err(|error| damaged(&error))?;
+    if is_page {
+        return Ok(page_response(&serde_json::from_slice(&json).map_err(|error| damaged(&error))?));
+    }
+    Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
+}
+
+fn page_response(statement: &Statement) -> Response {
     let policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'";
-    Ok(([(header::CONTENT_SECURITY_POLICY, policy)], Html(page::render(&statement))).into_response())
+    ([(header::CONTENT_SECURITY_POLICY, policy)], Html(page::render(statement))).into_response()
+}
+
+fn unknown_tenant(name: &str) -> Problem {
+    Problem::not_found(format!(
+        "no tenant is called {}; `banyan get tenants` lists them",
+        trunk::clipped(name)
+    ))
 }

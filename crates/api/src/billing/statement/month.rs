@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use cluster::{Balance, DAY_MS, Holding, Journal, Payment, State, UsageReport, UsageRow};
+use cluster::{
+    Balance, DAY_MS, Dimension, Holding, Journal, Payment, State, UsageQuery, UsageReport, UsageRow, UsageSum,
+};
 use jiff::civil::Date;
 use machine::WallTime;
 use trunk::{Money, Resources, Sum, Tenant, TenantId};
@@ -13,6 +15,7 @@ use super::document::{
     Statement, StatementBalance, StatementFee, StatementPayment, StatementTotal, StatementUsage,
 };
 use super::fees::{self, Fee};
+use super::{rounding, saved_usage};
 use crate::billing::usage::{Calendar, Unit};
 use crate::problem::Problem;
 
@@ -24,7 +27,10 @@ pub(super) struct Account {
     resources: Arc<Resources>,
     journal: Arc<Journal>,
     balance: Balance,
-    restored_at: Option<WallTime>,
+    /// Its calls that a restored backup has summed.
+    saved: Arc<Vec<UsageSum>>,
+    /// The periods of which a restore may have lost calls.
+    gaps: Vec<(WallTime, WallTime)>,
 }
 
 impl Account {
@@ -36,14 +42,24 @@ impl Account {
             tenant = resources.tenants.get(id.name()).cloned();
             balance = state.balance(id.name()).cloned();
         }
+        let saved = state.saved_usage().and_then(|usage| usage.sums.get(&id.key())).cloned();
         (journal.is_some() || tenant.is_some()).then(|| Account {
             id: id.clone(),
             tenant,
             resources,
             journal: journal.unwrap_or_default(),
             balance: balance.unwrap_or_default(),
-            restored_at: state.restored_at(),
+            saved: saved.unwrap_or_default(),
+            gaps: saved_usage::gaps(state),
         })
+    }
+
+    pub(super) const fn id(&self) -> &TenantId {
+        &self.id
+    }
+
+    pub(super) const fn is_deleted(&self) -> bool {
+        self.tenant.is_none()
     }
 
     /// Its payments with their currencies. Until the first one is in the journal, the balance has them.
@@ -54,9 +70,30 @@ impl Account {
         }
     }
 
-    fn complete_since(&self) -> Option<WallTime> {
+    /// The time from which on nothing of a period is missing, if something earlier may be.
+    fn complete_since(&self, times: &Range<WallTime>) -> Option<WallTime> {
+        let gaps = self.gaps.iter().filter(|(start, _)| *start < times.end);
         let of_balance = self.balance.complete_since().filter(|_| self.journal.payments.is_empty());
-        self.journal.complete_since.max(self.restored_at).max(of_balance)
+        self.journal.complete_since.max(gaps.map(|(_, end)| *end).max()).max(of_balance)
+    }
+}
+
+/// The answer to [`Month::query`].
+pub(super) struct Usage {
+    /// By the keys of the tenants. Their names are the direction and the destination.
+    rows: BTreeMap<String, Vec<UsageRow>>,
+    complete_since: Option<WallTime>,
+}
+
+impl Usage {
+    pub(super) fn new(report: UsageReport) -> Usage {
+        let mut rows: BTreeMap<String, Vec<UsageRow>> = BTreeMap::new();
+        for mut row in report.rows {
+            if let Some(tenant) = row.names.remove(0) {
+                rows.entry(tenant).or_default().push(row);
+            }
+        }
+        Usage { rows, complete_since: report.complete_since }
     }
 }
 
@@ -93,15 +130,49 @@ impl Month {
         Ok(Month { calendar, times, days: day(first)..day(next), now })
     }
 
-    /// `report` has the rows of this month, and those of all later calls.
-    pub(super) fn statement(&self, account: &Account, report: &UsageReport) -> Statement {
+    /// The month as `2026-12`.
+    pub(super) fn label(&self) -> String {
+        self.calendar.label(Unit::Month, self.times.start)
+    }
+
+    pub(super) fn zone(&self) -> &str {
+        self.calendar.name()
+    }
+
+    /// When it has ended in its zone, and in UTC for its fees.
+    pub(super) fn end(&self) -> WallTime {
+        self.times.end.max(WallTime(self.days.end * DAY_MS))
+    }
+
+    /// The query for the calls of this month, and for all later ones: the balance is calculated back from the present one.
+    pub(super) fn query(&self) -> UsageQuery {
+        let times = self.times.clone();
+        UsageQuery {
+            since: Some(times.start),
+            by: vec![Dimension::Tenant, Dimension::Direction, Dimension::Destination],
+            period: Some(Box::new(move |at| period(&times, at))),
+            with_received: true,
+            ..UsageQuery::default()
+        }
+    }
+
+    /// A tenant's rows of this month and of later calls, with those of a restored backup.
+    fn rows(&self, account: &Account, usage: &Usage) -> Vec<UsageRow> {
+        let saved = account.saved.iter().filter(|sum| sum.period >= self.times.start);
+        let saved = saved.map(|sum| saved_usage::to_row(sum, period(&self.times, sum.period)));
+        let own = usage.rows.get(account.id.key().as_str()).into_iter().flatten().cloned();
+        UsageRow::merge(own.chain(saved).collect())
+    }
+
+    pub(super) fn statement(&self, account: &Account, all_usage: &Usage) -> Statement {
         let tenant = account.tenant.as_deref();
         let fees = self.fees(account);
-        let rows = || report.rows.iter().filter(|row| row.period == Some(self.times.start));
+        let all_rows = self.rows(account, all_usage);
+        let rows = || all_rows.iter().filter(|row| row.period == Some(self.times.start));
         let payments = account.payments().into_iter().filter(|(_, it)| self.times.contains(&it.at));
         let payments: Vec<(&str, &Payment)> = payments.collect();
-        let complete_since =
-            account.complete_since().max(report.complete_since).filter(|at| *at > self.times.start);
+        let complete_since = account.complete_since(&self.times).max(all_usage.complete_since);
+        let complete_since = complete_since.filter(|at| *at > self.times.start);
         let is_balanced = tenant.is_some_and(|it| it.credit.is_some())
             && complete_since.is_none()
             && account.journal.balanced_since.is_none_or(|since| since <= self.times.start);
@@ -112,19 +183,23 @@ impl Month {
             currency: (*currency).to_owned(),
         };
         Statement {
+            number: None,
+            closed_at: None,
+            provider: None,
             tenant: account.id.name().to_string(),
             tenant_id: account.id.to_string(),
             display_name: tenant.and_then(|it| it.display_name.as_deref()).map(str::to_owned),
             reference: tenant.and_then(|it| it.reference.as_deref()).map(str::to_owned),
-            month: self.calendar.label(Unit::Month, self.times.start),
-            zone: self.calendar.name().to_owned(),
-            provisional: self.now < self.times.end.max(WallTime(self.days.end * DAY_MS)),
+            month: self.label(),
+            zone: self.zone().to_owned(),
+            provisional: self.now < self.end(),
             complete_since: complete_since.map(|at| at.min(self.now).to_rfc3339()),
             totals: totals(&fees, rows(), &payments),
             fees: fees.into_iter().map(fee).collect(),
             usage: rows().filter(|row| row.figures.answered > 0).map(usage).collect(),
             payments: payments.iter().map(payment).collect(),
-            balance: self.balance(account, report).filter(|_| is_balanced),
+            balance: if is_balanced { self.balance(account, &all_rows) } else { None },
+            calls: None,
         }
     }
 
@@ -145,11 +220,10 @@ impl Month {
     }
 
     /// The balance at both ends of the month, calculated back from the present one.
-    fn balance(&self, account: &Account, report: &UsageReport) -> Option<StatementBalance> {
+    fn balance(&self, account: &Account, rows: &[UsageRow]) -> Option<StatementBalance> {
         let currency = Some(account.balance.currency.as_str()).filter(|it| !it.is_empty())?;
         let calls = |period| -> i128 {
-            let rows = report
-                .rows
+            let rows = rows
                 .iter()
                 .filter(|it| (it.period, it.currency.as_deref()) == (Some(period), Some(currency)));
             rows.map(|it| i128::from(it.figures.amount)).sum()
@@ -172,9 +246,14 @@ impl Month {
     }
 }
 
+/// The start of the month for a time within it, else its end.
+fn period(month: &Range<WallTime>, at: WallTime) -> WallTime {
+    if at < month.end { month.start } else { month.end }
+}
+
 fn fee(it: Fee) -> StatementFee {
     let (tariff, monthly, amount) = (it.tariff.to_string(), it.monthly.to_string(), it.amount.to_string());
-    StatementFee { item: it.item, tariff, monthly, days: it.days, amount, currency: it.currency }
+    StatementFee { item: it.item.to_owned(), tariff, monthly, days: it.days, amount, currency: it.currency }
 }
 
 fn usage(row: &UsageRow) -> StatementUsage {
@@ -204,12 +283,17 @@ fn totals<'a>(
     for (currency, payment) in payments {
         sums.entry(currency).or_default().2 += i128::from(payment.amount.0);
     }
-    let totals = sums.into_iter().map(|(currency, (fees, calls, paid))| StatementTotal {
-        currency: currency.to_owned(),
-        fees: amount(fees),
-        calls: amount(calls),
-        total: amount(fees + calls),
-        paid: amount(paid),
+    let totals = sums.into_iter().map(|(currency, (fees, calls, paid))| {
+        let total_minor = rounding::to_minor(fees + calls, currency);
+        StatementTotal {
+            currency: currency.to_owned(),
+            fees: amount(fees),
+            calls: amount(calls),
+            total: amount(fees + calls),
+            paid: amount(paid),
+            total_minor,
+            total_rounded: rounding::minor_text(total_minor, currency),
+        }
     });
     totals.collect()
 }

@@ -2,6 +2,9 @@
 
 use std::fmt::Write as _;
 
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
 use super::document::Statement;
 
 pub(super) fn render(it: &Statement) -> String {
@@ -12,9 +15,28 @@ pub(super) fn render(it: &Statement) -> String {
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n<title>Statement {month}: {name}</title>\n\
-         <style>{STYLE}</style>\n<h1>Statement {month}</h1>\n\
-         <p><strong>{name}</strong><br>Account {tenant}{reference} · Time zone {zone}</p>\n"
+         <style>{STYLE}</style>\n<h1>Statement {month}</h1>\n"
     );
+    if let (Some(number), Some(provider), Some(closed_at)) = (it.number, &it.provider, &it.closed_at) {
+        let day = closed_at.split('T').next().unwrap_or_default();
+        let _ = writeln!(
+            page,
+            "<p>From <strong>{}</strong><br>Number {number} · Closed on {day}</p>",
+            escaped(provider)
+        );
+    }
+    let _ =
+        writeln!(page, "<p><strong>{name}</strong><br>Account {tenant}{reference} · Time zone {zone}</p>");
+    if it.number.is_some() {
+        for total in &it.totals {
+            let _ = writeln!(
+                page,
+                "<p class=\"total\">Total: {} {}</p>",
+                total.total_rounded,
+                escaped(&total.currency)
+            );
+        }
+    }
     if it.provisional {
         page += "<p class=\"note\">Provisional: the month is not over.</p>\n";
     }
@@ -68,10 +90,32 @@ fn tables(it: &Statement) -> String {
         table("Calls", ["Destination", "Calls", "Minutes", "Amount"], usage),
         table("Payments", ["Reference", "Date", "Amount"], payments),
         table("Balance for calls", ["Currency", "Opening", "Payments", "Calls", "Closing"], balance),
+        table("List of calls", ["Call", "Billed", "Amount"], call_rows(it)),
     ];
     Some(tables.concat())
         .filter(|it| !it.is_empty())
         .unwrap_or_else(|| "<p>No fees, calls or payments.</p>\n".to_owned())
+}
+
+/// The rows of the list of calls, with times in the statement's zone.
+fn call_rows(statement: &Statement) -> impl Iterator<Item = [String; 3]> {
+    let zone = TimeZone::get(&statement.zone).unwrap_or(TimeZone::UTC);
+    statement.calls.iter().flatten().map(move |call| {
+        let answered = call.answered_at.parse::<Timestamp>().unwrap_or_default();
+        let answered = zone.to_datetime(answered).strftime("%Y-%m-%d %H:%M:%S");
+        let from = call.from.as_deref().unwrap_or("unknown");
+        let seconds = call.billed_s.unwrap_or(call.duration_ms.div_ceil(1_000));
+        let amount = match (&call.amount, &call.currency) {
+            (Some(amount), Some(currency)) => money(amount, currency),
+            (None, Some(_)) => "no price".to_owned(),
+            (_, None) => "free".to_owned(),
+        };
+        [
+            format!("{answered} · {from} to {}", call.to),
+            format!("{}:{:02}", seconds / 60, seconds % 60),
+            amount,
+        ]
+    })
 }
 
 /// A table under its heading; nothing if it has no rows.
@@ -105,6 +149,7 @@ tr { break-inside: avoid }
 th, td { padding: .3em 0 .3em 1em; text-align: right; white-space: nowrap; border-bottom: 1px solid #ddd }
 th { border-bottom-color: #111 }
 th:first-child, td:first-child { padding-left: 0; text-align: left; white-space: normal; overflow-wrap: anywhere }
+.total { font-size: 1.3em; font-weight: bold }
 .note { border: 1px solid #111; padding: .5em }
 .small { margin-top: 2em; font-size: .85em }
 ";

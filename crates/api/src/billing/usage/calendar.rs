@@ -24,6 +24,8 @@ pub(crate) enum Unit {
 pub(crate) struct Calendar(TimeZone);
 
 impl Calendar {
+    pub(crate) const UTC: Calendar = Calendar(TimeZone::UTC);
+
     /// That of an IANA zone; UTC without one.
     pub(crate) fn of(zone: Option<&str>) -> Result<Calendar, Problem> {
         let found = zone.map_or(Ok(TimeZone::UTC), |name| TimeZone::get(name.trim()));
@@ -73,7 +75,8 @@ impl Calendar {
         Box::new(move |at| calendar.start(unit, at))
     }
 
-    fn start(&self, unit: Unit, at: WallTime) -> WallTime {
+    /// The start of the period that holds a time.
+    pub(crate) fn start(&self, unit: Unit, at: WallTime) -> WallTime {
         let local = self.0.to_datetime(timestamp(at));
         match unit {
             Unit::Minute => WallTime(at.0 - at.0.rem_euclid(60_000)),

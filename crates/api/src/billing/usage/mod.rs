@@ -140,6 +140,7 @@ pub(crate) async fn usage(
         period: unit.map(|unit| calendar.periods(unit)),
         is_by_minute: unit == Some(Unit::Minute),
         with_cost,
+        with_received: false,
         rows_max: Some(ROWS_MAX),
     };
     let ((), last_seq, report) = queries.run(&node, query, |_| ()).await?;

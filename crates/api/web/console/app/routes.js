@@ -27,6 +27,7 @@ export function routes() {
     { address: "usage", view: "usage", menu: [calls, "Usage"] },
     { address: "tenants", view: "customers", menu: [customers, "Customers"], isAllowed: provider },
     { address: "tenants/:name", view: "customer" },
+    { address: "months", view: "months", menu: [customers, "Statements"], isAllowed: provider },
     { address: "balance", view: "customer", menu: [customers, "Balance"], isAllowed: !provider },
     { address: "statements", view: "statement", menu: [customers, "Statements"], isAllowed: !provider },
     { address: "statements/:name", view: "statement" },

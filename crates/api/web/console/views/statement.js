@@ -1,35 +1,46 @@
 // A customer's statement for a month.
 
-import { client, get, now } from "../lib/api.js";
+import { client, get, providerMay } from "../lib/api.js";
 import { card, el, heading, notice, path, tile } from "../lib/dom.js";
 import { downloadButton } from "../lib/files.js";
-import { ZONE, duration, figure, isoDate, money, time } from "../lib/format.js";
+import { ZONE, duration, figure, money, time } from "../lib/format.js";
 import { DIRECTIONS } from "../parts/call-parts.js";
 import { filters } from "../parts/list.js";
+import { closeButton, monthChoices } from "../parts/month.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
 
 /** @param {Page} page */
-export default function view(page) {
+export default async function view(page) {
   const name = page.params.name ?? client.me.tenant;
-  const today = new Date(now());
-  const months = Array.from({ length: 24 }, (_, back) => new Date(today.getFullYear(), today.getMonth() - back));
-  /** @type {[string, string][]} */
-  const choices = months.map((it) => [isoDate(it).slice(0, 7), it.toLocaleString(undefined, { month: "long", year: "numeric" })]);
-  const { month = choices[0][0], zone = ZONE } = page.query;
+  const choices = monthChoices();
+  const { month = choices[0][0] } = page.query;
+  /** @type {Api.ClosedStatements} */
+  const closed = await get("statements", { tenant: name, month });
+  // A closed month has only the zone in which it was closed.
+  const zone = closed.items[0]?.zone ?? page.query.zone ?? closed.zone ?? ZONE;
+  const isOpen = closed.items.length === 0;
+  const mayClose = isOpen && month < choices[0][0] && providerMay("admin");
   const address = path`statements/${name}`;
+  const download = downloadButton("Download to print", `${name}-${month}.html`, address, { month, zone, format: "html" });
   return [
-    heading(`Statement of ${name}`, "Amounts exclude taxes. This is not a tax invoice.", downloadButton("Download to print", `${name}-${month}.html`, address, { month, zone, format: "html" })),
-    filters(page, [{ key: "month", label: "Month", choices }, { key: "zone", label: "Time zone", value: zone }], "Show"),
-    section(page, () => get(address, { month, zone }), statement),
+    heading(`Statement of ${name}`, "Amounts exclude taxes. This is not a tax invoice.", download, mayClose && closeButton({ tenant: name, month, zone })),
+    filters(page, [{ key: "month", label: "Month", choices }, isOpen && { key: "zone", label: "Time zone", value: zone }], "Show"),
+    section(page, () => get(address, { month, zone }), (data) => [closedNotice(data), statement(data)]),
   ];
 }
 
 /** @param {Api.Statement} statement */
-function statement({ provisional, complete_since, totals, fees, usage, payments, balance }) {
+function closedNotice({ number, provider, closed_at, zone, calls }) {
+  if (number === undefined) return null;
+  return notice("note", el("span", {}, `Number ${number} from ${provider}, for the time zone ${zone}. Closed `, time(closed_at), calls ? ". The page to print lists each call." : "."));
+}
+
+/** @param {Api.Statement} statement */
+function statement({ number, provisional, complete_since, totals, fees, usage, payments, balance }) {
   if (!totals.length && !usage.length) return empty("This month has no fees, calls or payments.");
   const sums = totals.map(({ currency, ...it }) => [
-    tile("Total", money(it.total, currency)), tile("Fees", money(it.fees, currency)), tile("Calls", money(it.calls, currency)), tile("Paid", money(it.paid, currency)),
+    tile("Total", money(number ? it.total_rounded : it.total, currency)), tile("Fees", money(it.fees, currency)), tile("Calls", money(it.calls, currency)), tile("Paid", money(it.paid, currency)),
   ]);
   return [
     provisional && notice("note", "Provisional: the month is not over."),

@@ -1,0 +1,176 @@
+//! Closed statements, and the usage that a backup saves for the months that are still open.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use imbl::OrdMap;
+use machine::WallTime;
+use machine::museum::planted;
+use serde::{Deserialize, Serialize};
+use trunk::{Name, TenantId};
+
+/// The statement of a tenant's closed month. It never changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClosedStatement {
+    /// Its number among the statements of all tenants, from 1. The state assigns it.
+    pub number: u64,
+    /// The tenant.
+    pub tenant: TenantId,
+    /// The month, as `2026-12`.
+    pub month: String,
+    /// The IANA time zone in which the month begins and ends.
+    pub zone: String,
+    /// The provider's name.
+    pub provider: String,
+    /// When it was closed.
+    pub closed_at: WallTime,
+    /// The total in each currency, in that currency's minor unit.
+    pub totals: Vec<(String, i64)>,
+    /// The whole statement without its number, as JSON, compressed with DEFLATE (RFC 1951).
+    pub document: Bytes,
+}
+
+/// All closed statements. Cheap to clone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Statements {
+    by_number: OrdMap<u64, Arc<ClosedStatement>>,
+    numbers: OrdMap<(TenantId, String), u64>,
+    head: StatementsHead,
+    /// The size of all documents.
+    bytes: usize,
+}
+
+/// What outlasts the deletion of old statements.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StatementsHead {
+    last_number: u64,
+    /// The statements of earlier months were deleted. Those months can't be closed again.
+    first_month: String,
+}
+
+impl Statements {
+    /// The most that all documents may take. A backup has at most twice as much.
+    pub const BYTES_MAX: usize = 1 << 30;
+
+    /// The statement of a tenant's month, if that is closed.
+    pub fn get(&self, tenant: &TenantId, month: &str) -> Option<&Arc<ClosedStatement>> {
+        self.by_number.get(self.numbers.get(&(tenant.clone(), month.to_owned()))?)
+    }
+
+    /// All of them, in the order of their numbers.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<ClosedStatement>> {
+        self.by_number.values()
+    }
+
+    /// The number of the statement that was closed last; 0 if there never was one.
+    pub const fn last_number(&self) -> u64 {
+        self.head.last_number
+    }
+
+    /// Whether the statements of this month were deleted.
+    pub fn is_deleted(&self, month: &str) -> bool {
+        month < self.head.first_month.as_str()
+    }
+
+    /// Gives a statement the next number. It is ignored if its month is closed already, or if there is no room.
+    pub(crate) fn close(&mut self, statement: &ClosedStatement) {
+        let is_open =
+            self.get(&statement.tenant, &statement.month).is_none() && !self.is_deleted(&statement.month);
+        if planted("statement-number-skipped") && !is_open {
+            self.head.last_number += 1;
+        }
+        if is_open && self.bytes + statement.document.len() <= Statements::BYTES_MAX {
+            self.put(Arc::new(ClosedStatement { number: self.head.last_number + 1, ..statement.clone() }));
+        }
+    }
+
+    /// Deletes the statements of the months before this one.
+    pub(crate) fn delete_before(&mut self, month: &str) {
+        if self.is_deleted(month) {
+            return;
+        }
+        month.clone_into(&mut self.head.first_month);
+        let old: Vec<_> =
+            self.iter().filter(|statement| self.is_deleted(&statement.month)).cloned().collect();
+        for statement in old {
+            self.by_number.remove(&statement.number);
+            self.numbers.remove(&(statement.tenant.clone(), statement.month.clone()));
+            self.bytes -= statement.document.len();
+        }
+    }
+
+    /// Takes a statement that has its number. One that is there already stays.
+    pub(crate) fn put(&mut self, statement: Arc<ClosedStatement>) {
+        let key = (statement.tenant.clone(), statement.month.clone());
+        if self.numbers.contains_key(&key) || self.by_number.contains_key(&statement.number) {
+            return;
+        }
+        self.head.last_number = self.head.last_number.max(statement.number);
+        self.bytes += statement.document.len();
+        self.numbers.insert(key, statement.number);
+        self.by_number.insert(statement.number, statement);
+    }
+
+    /// Takes the head of a snapshot or a backup.
+    pub(crate) fn put_head(&mut self, head: &StatementsHead) {
+        self.head.last_number = self.head.last_number.max(head.last_number);
+        self.delete_before(&head.first_month);
+    }
+
+    /// The head, unless it is that of a new cluster, and the statements.
+    pub(crate) fn into_rows(
+        self,
+    ) -> (Option<StatementsHead>, impl Iterator<Item = Arc<ClosedStatement>> + Send) {
+        let head = Some(self.head).filter(|head| *head != StatementsHead::default());
+        (head, self.by_number.into_iter().map(|(_, statement)| statement))
+    }
+
+    /// Whether one of these has the number or the month of a different statement of `other`.
+    pub fn conflicts_with(&self, other: &Statements) -> bool {
+        self.iter().any(|own| {
+            let rivals = [other.by_number.get(&own.number), other.get(&own.tenant, &own.month)];
+            rivals.into_iter().flatten().any(|rival| rival != own)
+        })
+    }
+}
+
+/// The sums of the recent calls of the cluster that made a backup. Statements add them to those of the CDRs. Cheap to clone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SavedUsage {
+    /// What the sums cover.
+    pub extent: UsageExtent,
+    /// The sums, by the [keys](TenantId::key) of the tenants.
+    pub sums: OrdMap<Name, Arc<Vec<UsageSum>>>,
+}
+
+/// What a [`SavedUsage`] covers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsageExtent {
+    /// Calls that ended at this time or later are summed.
+    pub since: WallTime,
+    /// The number of CDRs that the cluster had made.
+    pub records: u64,
+    /// The start and end of each period of which calls may be missing.
+    pub gaps: Vec<(WallTime, WallTime)>,
+}
+
+/// A tenant's calls to one destination in one period. No month of any time zone begins within that period.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsageSum {
+    /// The start of the period.
+    pub period: WallTime,
+    /// `in`, `out` or `forward`.
+    pub direction: Option<String>,
+    /// The destination name of the rate.
+    pub destination: Option<String>,
+    /// The currency of `amount`.
+    pub currency: Option<String>,
+    /// The number of answered calls.
+    pub answered: u64,
+    /// Those of them whose tariff has no rate for them.
+    pub unrated: u64,
+    /// The seconds that were charged.
+    pub billed_s: u64,
+    /// The price, in millionths.
+    pub amount: u64,
+}

@@ -1,0 +1,67 @@
+// Closing a month in the console, with records that the node finds in its data directory.
+
+import assert from "node:assert/strict";
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { after, test } from "node:test";
+
+import { Window, launch } from "./browser.mjs";
+import { Cluster, TOKEN } from "./cluster.mjs";
+import { examine } from "./views.mjs";
+
+const cluster = new Cluster();
+let browser;
+
+after(async () => {
+  await browser?.close();
+  cluster.stop();
+});
+
+// Two months back, it has ended in every time zone.
+const today = new Date();
+const MONTH = new Date(Date.UTC(today.getUTCFullYear(), today.getUTCMonth() - 2, 15)).toISOString().slice(0, 7);
+const record = (seq, tenant, amount) => ({
+  seq, id: String(seq).padStart(16, "0"), call_id_a: `a${seq}`, tenant, trunk: tenant, direction: "out", from: "+31201234567", to: `+493012345${seq}`,
+  started_at: `${MONTH}-15T05:00:00.000Z`, answered_at: `${MONTH}-15T05:00:01.000Z`, ended_at: `${MONTH}-15T05:01:01.000Z`, duration_ms: 60_000,
+  sip_status: 200, attempts: [], amount, currency: "EUR", billed_s: 60, destination: "Germany",
+});
+const RECORDS = [record(1, "bakery", "1.004"), record(2, "bakery", "0.231"), record(3, "cafe", "2")];
+
+test("a month is closed for one customer, and then for all", async () => {
+  mkdirSync(join(cluster.dir, "data-1"));
+  cluster.write("data-1/cdrs-000000000001.jsonl", RECORDS.map((line) => `${JSON.stringify(line)}\n`).join(""));
+  await cluster.start(1);
+  await cluster.apply('[[tenant]]\nname = "bakery"\n[[tenant]]\nname = "cafe"\n');
+  browser = await launch();
+  const staff = await Window.open(browser, cluster.url(1));
+  await staff.page.getByText("Use an API token instead").click();
+  await staff.fill({ Token: TOKEN });
+  await staff.click("Sign in");
+  await staff.menu("Statements");
+  await staff.sees("No month is closed yet.");
+
+  await staff.visit(`statements/bakery?month=${MONTH}`);
+  await staff.click("Close this month");
+  await staff.sees("Close the month of bakery");
+  await staff.fill({ "Your company's name": "Noord <b>BV</b>" });
+  await (await staff.field("List each call")).check();
+  await examine(staff, "closing a month");
+  await staff.click("Close the month");
+  await staff.sees("Number 1 from Noord <b>BV</b>, for the time zone Europe/Amsterdam");
+  await staff.sees(/1\.24/);
+  await examine(staff, "a closed statement");
+
+  await staff.menu("Statements");
+  await staff.click("Close a month");
+  await staff.sees("Close a month for all customers");
+  await staff.fill({ Month: MONTH });
+  await staff.click("Close the month");
+  await staff.page.getByRole("link", { name: "2", exact: true }).waitFor();
+  await examine(staff, "closed statements");
+  await staff.click("2");
+  await staff.sees("Number 2 from Noord <b>BV</b>");
+  assert.deepEqual(staff.errors, []);
+
+  const listed = await cluster.banyan("month", "list");
+  assert.deepEqual(listed.map((row) => [row.number, row.tenant, row.total_minor]), [[1, "bakery", 124], [2, "cafe", 200]]);
+});
