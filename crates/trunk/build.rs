@@ -1,4 +1,4 @@
-//! Generates the tables of `src/country.rs` and `src/dial_plan` from the metadata of the `phonenumber` crate, which is
+//! Generates the tables of `src/numbering` from the metadata of the `phonenumber` crate, which is
 //! that of Google's libphonenumber. A call then compiles no regular expression and takes no lock.
 
 use std::collections::{BTreeMap, BTreeSet};

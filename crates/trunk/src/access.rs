@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use crate::index::{Admitted, Candidate, Found, TlsIdentities};
-use crate::number;
+use crate::numbering::number;
 use crate::party::{Party, Transport};
 use crate::reject::Reject;
 use crate::resource::{Gateway, Trunk};

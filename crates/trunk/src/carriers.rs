@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::country::calling_code;
-use crate::dial_plan::NationalPlan;
 use crate::name::Name;
-use crate::number::{digits_after, is_dialled_form, is_service_number};
+use crate::numbering::country::calling_code;
+use crate::numbering::dial_plan::NationalPlan;
+use crate::numbering::number::{digits_after, is_dialled_form, is_service_number};
 use crate::rating::{Charged, Rated};
 use crate::resource::{Gateway, Money, Tariff};
 use crate::resources::Resources;

@@ -1,6 +1,6 @@
 //! Expands the `delivery` entries of a DID into targets, with the slots that each needs.
 
-use crate::dial_plan::{Called, DialPlan};
+use crate::numbering::dial_plan::{Called, DialPlan};
 use crate::service::ServiceUrl;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -8,7 +8,7 @@ use crate::bindings::Registered;
 use crate::flow::Connect;
 use crate::forward::Forward;
 use crate::name::Name;
-use crate::number::escape;
+use crate::numbering::number::escape;
 use crate::order::Order;
 use crate::outgoing::Via;
 use crate::party::{Party, Scope, Side, Slot, Transport};

@@ -1,8 +1,8 @@
 //! Destination rules for a trunk's outbound calls.
 
-use crate::country::countries;
-use crate::dial_plan::{Called, NumberKind, without_trunk_zero};
-use crate::number::{international_readings, same};
+use crate::numbering::country::countries;
+use crate::numbering::dial_plan::{Called, NumberKind, without_trunk_zero};
+use crate::numbering::number::{international_readings, same};
 use crate::reject::{DestinationRule, Reject};
 use crate::settings::Destinations;
 

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::blocklists::ListChange;
 use crate::name::Name;
-use crate::rates::Rates;
 use crate::resource::{Kind, Rate, Resource};
 use crate::resources::{ApplyError, DeleteError, Resources};
+use crate::tariff::rates::Rates;
 
 /// A part of a change, of bounded size.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
 use crate::bindings::Bindings;
-use crate::dial_plan::DialPlan;
 use crate::name::Name;
-use crate::number::{in_format, international, same};
+use crate::numbering::dial_plan::DialPlan;
+use crate::numbering::number::{in_format, international, same};
 use crate::party::Party;
 use crate::redirect::Forwarded;
 use crate::reject::{NumberField, Reject};

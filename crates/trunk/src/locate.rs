@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::number::unescape;
+use crate::numbering::number::unescape;
 use crate::party::{Party, Transport};
 use crate::plan::Target;
 use crate::resources::Resources;

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use crate::dialled::with_prefix;
+use crate::numbering::dialled::with_prefix;
 use crate::plan::Target;
 use crate::settings::{NumberParameter, Outbound, RequestUser, TrunkGroupIn};
 use crate::target::SipTarget;

@@ -7,14 +7,14 @@ use ipnet::IpNet;
 use machine::museum::planted;
 
 use crate::carriers::{Carried, Prefixes, Reach, Routed};
-use crate::dial_plan::{Called, DialPlan, NumberKind};
-use crate::dialled::Dialled;
 use crate::name::Name;
-use crate::number::escape;
+use crate::numbering::dial_plan::{Called, DialPlan, NumberKind};
+use crate::numbering::dialled::Dialled;
+use crate::numbering::number::escape;
+use crate::numbering::portability::{LookedUp, Lookups};
 use crate::order::Order;
 use crate::party::{Scope, Side, Slot};
 use crate::plan::Target;
-use crate::portability::{LookedUp, Lookups};
 use crate::redirect::Forwarded;
 use crate::reject::Reject;
 use crate::resource::{Gateway, Trunk};

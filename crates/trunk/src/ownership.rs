@@ -10,8 +10,8 @@ use ipnet::IpNet;
 use thiserror::Error;
 
 use crate::bindings::Bindings;
-use crate::dial_plan::DialPlan;
 use crate::name::Name;
+use crate::numbering::dial_plan::DialPlan;
 use crate::party::Party;
 use crate::resource::Gateway;
 use crate::resources::Resources;

@@ -12,10 +12,10 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use crate::declare::{Declared, TextKind, settings};
 use crate::flow::Step;
 
-pub use crate::money::{Money, Sum, UnitPrice};
 use crate::name::Name;
-use crate::number::{has_no_name, same, unescape};
+use crate::numbering::number::{has_no_name, same, unescape};
 use crate::quality::Quality;
+pub use crate::rating::money::{Money, Sum, UnitPrice};
 use crate::resources::ResourceRef;
 use crate::route::Route;
 use crate::schedule::Schedule;

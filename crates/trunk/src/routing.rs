@@ -8,12 +8,12 @@ use smallvec::SmallVec;
 
 use crate::bindings::{Bindings, NoBindings};
 use crate::carriers::{Carried, Routed};
-use crate::country::has_possible_length;
 use crate::delivery::Expansion;
-use crate::dial_plan::{Called, DialPlan, NumberKind};
-use crate::dialled::Dialled;
 use crate::name::Name;
-use crate::number::{clipped, escape, in_format};
+use crate::numbering::country::has_possible_length;
+use crate::numbering::dial_plan::{Called, DialPlan, NumberKind};
+use crate::numbering::dialled::Dialled;
+use crate::numbering::number::{clipped, escape, in_format};
 use crate::order::Order;
 use crate::outgoing::{Gate, Via};
 use crate::party::{Direction, Party, Scope, Side, Slot};

@@ -1,7 +1,7 @@
 //! Files of blocked numbers: one entry on each line, in the first column.
 
 use super::Pattern;
-use crate::number::clipped;
+use crate::numbering::number::clipped;
 
 /// The entries of a file, sorted and each once. Empty lines, `#` comments, a header line and further columns are ignored.
 ///

@@ -8,10 +8,10 @@ use std::borrow::Cow;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::dial_plan::{Called, without_surplus_digits, without_trunk_zero};
 use crate::identity::Caller;
 use crate::name::Name;
-use crate::number::{international_readings, is_extension};
+use crate::numbering::dial_plan::{Called, without_surplus_digits, without_trunk_zero};
+use crate::numbering::number::{international_readings, is_extension};
 use crate::party::Party;
 use crate::plan::Plan;
 use crate::reject::Reject;

@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dial_plan::NationalPlan;
-use crate::number::{clipped, compact};
+use crate::numbering::dial_plan::NationalPlan;
+use crate::numbering::number::{clipped, compact};
 
 /// An international number, or a prefix of such numbers.
 ///

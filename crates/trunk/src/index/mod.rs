@@ -14,8 +14,8 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 
 use crate::carriers::Carriers;
-use crate::dial_plan::NationalPlan;
 use crate::name::Name;
+use crate::numbering::dial_plan::NationalPlan;
 use crate::resource::{Gateway, Kind, Resource, Trunk};
 use crate::resources::{ApplyError, Table};
 use crate::settings::Trace;

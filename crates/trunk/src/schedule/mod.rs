@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::declare::settings;
-use crate::dial_plan::{Called, DialPlan, NumberKind};
 use crate::name::Name;
+use crate::numbering::dial_plan::{Called, DialPlan, NumberKind};
 use crate::resource::Trunk;
 use crate::resources::Resources;
 use crate::target::TargetSpec;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::country::{countries, may_begin_a_number};
+use crate::numbering::country::{countries, may_begin_a_number};
 use crate::settings::NumberFormat;
 use crate::target::is_user_byte;
 

@@ -8,9 +8,9 @@ use std::cell::RefCell;
 
 pub use answer::{Listing, RoutingNumber};
 
-use crate::dial_plan::Called;
-use crate::dialled::with_prefix;
-use crate::number::international;
+use crate::numbering::dial_plan::Called;
+use crate::numbering::dialled::with_prefix;
+use crate::numbering::number::international;
 use crate::outgoing::Via;
 use crate::party::Party;
 use crate::plan::Target;

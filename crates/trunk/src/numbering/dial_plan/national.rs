@@ -2,8 +2,8 @@
 
 use super::digit_pattern::DigitPattern::{self, Any, Capture, Digit, End, Literal, Repeat, Sequence};
 use super::numbering::{Numbering, is_valid_number};
-use crate::country::{countries, has_possible_length};
-use crate::number::is_extension;
+use crate::numbering::country::{countries, has_possible_length};
+use crate::numbering::number::is_extension;
 
 /// How numbers are dialled in one country.
 #[derive(Debug)]

@@ -1,16 +1,20 @@
 //! Call rating: the rate in force, a set-up charge, and billing increments.
 
+pub(crate) mod jurisdiction;
+pub(crate) mod money;
+mod rules;
+
 use machine::WallTime;
 use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use smol_str::SmolStr;
 
-use crate::jurisdiction::Jurisdiction;
-use crate::money::{Money, UnitPrice};
 use crate::name::Name;
-use crate::number::{digits_after, is_dialled_form};
+use crate::numbering::number::{digits_after, is_dialled_form};
 use crate::party::Direction;
+use crate::rating::jurisdiction::Jurisdiction;
+use crate::rating::money::{Money, UnitPrice};
 use crate::tariff::{Rate, Tariff};
 
 /// The price of a call.

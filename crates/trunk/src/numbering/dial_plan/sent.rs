@@ -6,7 +6,7 @@ use super::canonical::{split_caller_id_code, with_plus, without_service_codes};
 use super::national::Reading;
 use super::numbering::{Numbering, is_valid_number};
 use super::{Called, DialPlan, NationalPlan, NumberKind};
-use crate::country::has_possible_length;
+use crate::numbering::country::has_possible_length;
 use crate::settings::Identity;
 
 impl DialPlan<'_> {
@@ -35,7 +35,7 @@ impl DialPlan<'_> {
         if reading.is_none() || self.is_read_rightly(&called.number, called, Carrier(carrier)) {
             return Some(Cow::Borrowed(user));
         }
-        Some(Cow::Owned(crate::number::escape(&self.sent(called, carrier)?).into_owned()))
+        Some(Cow::Owned(crate::numbering::number::escape(&self.sent(called, carrier)?).into_owned()))
     }
 
     fn is_read_rightly(self, sent: &str, called: &Called, carrier: Carrier<'_>) -> bool {

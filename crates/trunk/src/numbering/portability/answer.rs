@@ -5,9 +5,9 @@ use std::fmt;
 
 use regex_lite::RegexBuilder;
 
-use crate::country::{calling_code, has_possible_length};
 use crate::locate::Naptr;
-use crate::number::unescape;
+use crate::numbering::country::{calling_code, has_possible_length};
+use crate::numbering::number::unescape;
 
 /// What a portability service knows of a number.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,8 +8,8 @@ mod national;
 mod numbering;
 mod sent;
 
-use crate::dialled::Dialled;
-use crate::number::is_extension;
+use crate::numbering::dialled::Dialled;
+use crate::numbering::number::is_extension;
 use crate::reject::Reject;
 use crate::resource::Trunk;
 use crate::resources::Resources;

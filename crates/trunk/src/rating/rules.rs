@@ -1,7 +1,7 @@
 //! The rules by which prices refuse a leg to a carrier: blocked and missing rates, the highest price, and loss.
 
 use crate::carriers::{COMPARED_MS, Carried};
-use crate::dial_plan::{Called, NumberKind};
+use crate::numbering::dial_plan::{Called, NumberKind};
 use crate::outgoing::Gate;
 use crate::rating::{Charged, Quote, Rated, Rating};
 use crate::reject::Reject;

@@ -1,13 +1,15 @@
 //! The declarations of a tariff and its rates.
 
+pub(crate) mod rates;
+
 use machine::WallTime;
 use smol_str::SmolStr;
 
 use crate::declare::TextKind;
 use crate::declare::settings;
-use crate::money::{Money, UnitPrice};
 use crate::name::Name;
-use crate::rates::Rates;
+use crate::rating::money::{Money, UnitPrice};
+use crate::tariff::rates::Rates;
 
 settings! {
     /// The prices that a trunk pays or a carrier charges. See [Tariffs](../billing/tariffs.md).

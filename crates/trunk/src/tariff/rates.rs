@@ -5,8 +5,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
 use smol_str::SmolStr;
 
-use crate::country::calling_code;
-use crate::number::{is_extension, is_service_number};
+use crate::numbering::country::calling_code;
+use crate::numbering::number::{is_extension, is_service_number};
 use crate::rating::{Matching, Rated};
 use crate::tariff::Rate;
 

@@ -2,8 +2,8 @@
 
 use super::national::{NationalPlan, Reading, UNMARKED_DIGITS_MIN, behind, without_trunk_zero};
 use super::numbering::{Numbering, is_valid_number};
-use crate::country::has_possible_length;
-use crate::number::is_extension;
+use crate::numbering::country::has_possible_length;
+use crate::numbering::number::is_extension;
 
 /// The canonical form of a number, if it is known and differs from `dialled`. `plan` gives the caller's country.
 pub(super) fn of(dialled: &str, plan: impl FnOnce() -> Option<&'static NationalPlan>) -> Option<String> {
