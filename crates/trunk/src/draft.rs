@@ -6,7 +6,7 @@ use crate::blocklists::ListChange;
 use crate::name::Name;
 use crate::resource::{Kind, Rate, Resource};
 use crate::resources::{ApplyError, DeleteError, Resources};
-use crate::tariff::rates::Rates;
+use crate::tariff::history::RateHistory;
 
 /// A part of a change, of bounded size.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,20 +17,26 @@ pub enum Row {
     Rates(Name, Vec<Rate>),
     /// Entries of a block list.
     Blocklist(ListChange),
+    /// More former rates of a tariff. Only a tariff of version 16 or later has any.
+    History(Name, RateHistory),
 }
 
 impl Row {
     /// The rows of a resource.
     pub fn of(mut resource: Resource) -> impl Iterator<Item = Row> + Send {
-        let rates = match &mut resource {
-            Resource::Tariff(tariff) => {
-                Some((tariff.name.clone(), std::mem::take::<Rates>(&mut tariff.rates)))
+        let mut rates = None;
+        let mut history = None;
+        if let Resource::Tariff(tariff) = &mut resource {
+            let name = tariff.name.clone();
+            let pages = std::mem::take(&mut tariff.rates).pages(RATES_IN_A_ROW);
+            rates = Some(pages.map(move |page| Row::Rates(name.clone(), page)));
+            if let Some(imports) = &mut tariff.imports {
+                let name = tariff.name.clone();
+                let pages = imports.history.take_pages(RATES_IN_A_ROW);
+                history = Some(pages.map(move |page| Row::History(name.clone(), page)));
             }
-            _ => None,
-        };
-        let pages = rates.into_iter().flat_map(|(name, rates)| {
-            rates.pages(RATES_IN_A_ROW).map(move |page| Row::Rates(name.clone(), page))
-        });
+        }
+        let pages = rates.into_iter().flatten().chain(history.into_iter().flatten());
         std::iter::once(Row::Resource(resource)).chain(pages)
     }
 }
@@ -54,11 +60,12 @@ impl Draft {
     pub fn put(&mut self, row: Row) -> Result<(), ApplyError> {
         match row {
             Row::Resource(resource) => {
-                let resource = self.0.keep_stored_passwords(resource)?;
+                let resource = self.0.keep_stored(resource)?;
                 self.0.insert(resource);
             }
             Row::Rates(tariff, rates) => self.0.add_rates(&tariff, rates),
             Row::Blocklist(change) => self.0.blocklists.change(&change),
+            Row::History(tariff, page) => self.0.add_history(&tariff, &page),
         }
         Ok(())
     }

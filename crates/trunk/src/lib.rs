@@ -150,6 +150,8 @@ pub use smol_str::SmolStr;
 pub use suspension::Suspensions;
 pub use target::{Host, SipTarget, TargetError, TargetSpec, is_dns_name, is_user};
 pub use tariff::parse_time;
+pub use tariff::history::RateHistory;
+pub use tariff::imports::{DeckOptions, Imports};
 pub use tariff::rates::Rates;
 pub use tenant_id::TenantId;
 pub use words::Word;

@@ -278,7 +278,7 @@ impl Resources {
         let mut next = self.clone();
         let mut applied = Vec::with_capacity(set.len());
         for resource in set {
-            let resource = next.keep_stored_passwords(resource)?;
+            let resource = next.keep_stored(resource)?;
             let (kind, name) = (resource.kind(), resource.name().to_owned());
             let change = next.insert(resource);
             applied.push(Applied { kind, name, change });
@@ -320,9 +320,7 @@ impl Resources {
     pub fn change_by(&self, new: &Resource) -> Change {
         match self.get(new.kind(), new.name()) {
             None => Change::Created,
-            Some(old) if self.keep_stored_passwords(new.clone()).is_ok_and(|new| new == old) => {
-                Change::Unchanged
-            }
+            Some(old) if self.keep_stored(new.clone()).is_ok_and(|new| new == old) => Change::Unchanged,
             Some(_) => Change::Changed,
         }
     }
@@ -593,6 +591,23 @@ impl Resources {
             Arc::make_mut(tariff).rates.extend(rates);
             self.index.outdate_carriers(Kind::Tariff);
         }
+    }
+
+    pub(crate) fn add_history(&mut self, tariff: &Name, page: &crate::RateHistory) {
+        if let Some(tariff) = self.tariffs.get_mut(tariff) {
+            Arc::make_mut(tariff).imports.get_or_insert_default().history.add_page(page);
+        }
+    }
+
+    /// Gives a resource what its file can't state: stored passwords, and what imports have stored with a tariff.
+    pub(crate) fn keep_stored(&self, mut resource: Resource) -> Result<Resource, ApplyError> {
+        if let Resource::Tariff(tariff) = &mut resource
+            && tariff.imports.is_none()
+            && let Some(stored) = self.tariffs.get(&tariff.name)
+        {
+            tariff.imports.clone_from(&stored.imports);
+        }
+        self.keep_stored_passwords(resource)
     }
 
     pub(crate) fn remove_unless_named(&mut self, kind: Kind, name: &str) -> Result<(), DeleteError> {

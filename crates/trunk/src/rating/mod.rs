@@ -196,7 +196,7 @@ impl Tariff {
     pub fn excerpt(&self, number: &str, canonical: Option<&str>, matching: Matching) -> Tariff {
         let rates =
             std::iter::once(number).chain(canonical).flat_map(|number| self.rates.matching(number, matching));
-        Tariff { rates: rates.cloned().collect(), ..self.clone() }
+        Tariff { rates: rates.cloned().collect(), imports: None, ..self.clone() }
     }
 }
 

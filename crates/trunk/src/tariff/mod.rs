@@ -1,5 +1,7 @@
 //! The declarations of a tariff and its rates.
 
+pub(crate) mod history;
+pub(crate) mod imports;
 pub(crate) mod rates;
 
 use machine::WallTime;
@@ -9,6 +11,7 @@ use crate::declare::TextKind;
 use crate::declare::settings;
 use crate::name::Name;
 use crate::rating::money::{Money, UnitPrice};
+use crate::tariff::imports::Imports;
 use crate::tariff::rates::Rates;
 
 settings! {
@@ -26,6 +29,8 @@ settings! {
         40 trunk_fee: Money = Money(0), Any, since 14;
         /// The monthly fee for each number of those trunks.
         41 number_fee: Money = Money(0), Any, since 14;
+        /// What imports have stored with it. A tariff that is put without this keeps that of the stored one.
+        70 imports: Option<Box<Imports>> = None, Apart, since 16;
     }
 }
 
