@@ -19,7 +19,7 @@ pub enum BlocklistCommand {
     /// Unblock numbers and prefixes
     #[command(after_help = "Example:\n  banyan blocklist remove callers +31612345678 --tenant bakery")]
     Remove(Entries),
-    /// Add the entries of a text or CSV file: one on each line, in the first column
+    /// Add the entries of a text, CSV, XLSX or zip file: one in each row
     #[command(after_help = "Example:\n  banyan blocklist load callers spam.csv --country-code +1 --replace")]
     Load(LoadArgs),
     /// Print the entries of a list
@@ -64,6 +64,18 @@ pub struct LoadArgs {
     /// For entries without a plus: +31, or + if they have their country code
     #[arg(long, value_name = "CODE")]
     country_code: Option<String>,
+    /// The column of the entries, by its heading or letter
+    #[arg(long = "column", value_name = "entry=COLUMN")]
+    columns: Option<String>,
+    /// The sheet of a workbook, or the member of an archive
+    #[arg(long, value_name = "NAME")]
+    sheet: Option<String>,
+    /// The character between cells, or tab
+    #[arg(long, value_name = "CHARACTER")]
+    separator: Option<String>,
+    /// The encoding of a CSV file, such as windows-1252
+    #[arg(long, value_name = "NAME")]
+    encoding: Option<String>,
     /// Print what would change, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -116,6 +128,10 @@ fn load(client: &Client, args: &LoadArgs) -> Result {
     let query = [
         ("mode", args.replace.then_some("replace").or(args.remove.then_some("remove"))),
         ("country_code", args.country_code.as_deref()),
+        ("columns", args.columns.as_deref()),
+        ("sheet", args.sheet.as_deref()),
+        ("separator", args.separator.as_deref()),
+        ("encoding", args.encoding.as_deref()),
         ("dry_run", args.dry_run.then_some("true")),
     ];
     let answer =

@@ -20,7 +20,8 @@ pub enum ImportCommand {
         banyan import rates changes.csv --tariff carrier-a --amend --effective 2027-01-08\n  \
         banyan import rates deck.csv --tariff retail --currency EUR --column prefix=A \\\n    \
         --column 'per_minute=New rate'\n\n\
-        The deck replaces the tariff's rates, unless --amend is given. Old rates stay in force until the new ones begin.")]
+        The deck replaces the tariff's rates, unless --amend is given. Old rates stay in force until the new ones begin.\n\
+        Options that describe the file stay with the tariff, for the next deck with the same headings.")]
     Rates(Box<RateArgs>),
     /// Import a list of numbers
     #[command(after_help = "Examples:\n  banyan import numbers numbers.csv --country NL --dry-run\n  \
@@ -89,6 +90,9 @@ pub struct RateArgs {
     /// The decimal separator in prices such as 1.234
     #[arg(long, value_name = "SEPARATOR", value_parser = ["point", "comma"])]
     decimal: Option<String>,
+    /// The unit of prices that state none: whole units of the currency for a minute, cents, or for a second
+    #[arg(long, value_name = "UNIT", value_parser = ["whole", "cents", "per-second"])]
+    unit: Option<String>,
     /// The country code that the prefixes lack, such as 1; none if they have it
     #[arg(long, value_name = "CODE")]
     country_code: Option<String>,
@@ -98,6 +102,9 @@ pub struct RateArgs {
     /// Which of several rows with the same prefix, origin and date applies
     #[arg(long, value_name = "WHICH", value_parser = ["first", "last", "highest", "lowest"])]
     duplicates: Option<String>,
+    /// Neither use nor keep the options of the tariff's last import
+    #[arg(long)]
+    forget_options: bool,
     #[command(flatten)]
     file: FileArgs,
 }
@@ -131,6 +138,8 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
                 ("country_code", args.country_code.clone()),
                 ("origin_groups", joined(&args.origin_groups)),
                 ("duplicates", args.duplicates.clone()),
+                ("unit", args.unit.clone()),
+                ("forget_options", flag(args.forget_options)),
             ];
             import(client, "rates", &query, &args.file, (RATES, rate_summary))
         }
@@ -232,6 +241,10 @@ fn print(report: &Value, name: &str, (columns, summary): Summary) {
         say(&format!("{name}: {}{sheet}, {header}", text(&file["format"])));
         say(&output::table(items(&file["columns"]), COLUMNS));
     }
+    let assumptions = items(&file["assumptions"]);
+    if !assumptions.is_empty() {
+        say(&format!("\n{}", output::table(assumptions, ASSUMPTIONS)));
+    }
     let ignored: Vec<String> = items(&file["ignored_lines"]).iter().map(Value::to_string).collect();
     if !ignored.is_empty() {
         say(&format!("lines without data: {}", ignored.join(", ")));
@@ -313,6 +326,8 @@ const COLUMNS: &[Column] = &[
     column("TAKEN AS", "role"),
     column("FIRST VALUES", "examples"),
 ];
+const ASSUMPTIONS: &[Column] =
+    &[column("ASSUMED", "subject"), column("AS", "value"), column("SOURCE", "source")];
 const RATES: &[Column] = &[
     column("CHANGE", "change"),
     column("PREFIX", "prefix"),

@@ -56,7 +56,9 @@ impl<'a> Budget<'a> {
 
 /// The memory for a changed copy of a tariff.
 pub fn memory_to_copy(tariff: &Tariff) -> usize {
-    tariff.rates.iter().map(|rate| memory_of_rate(rate.origins.len()) / 2).sum()
+    let former =
+        tariff.history().into_iter().flat_map(|history| history.ended.iter().chain(history.starts.iter()));
+    tariff.rates.iter().chain(former).map(|rate| memory_of_rate(rate.origins.len()) / 2).sum()
 }
 
 /// For a rate of a deck.

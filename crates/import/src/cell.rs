@@ -71,7 +71,7 @@ pub fn truth(text: &str) -> crate::Result<bool> {
     if is_blank(text) {
         return Ok(false);
     }
-    match words(text).concat().as_str() {
+    match words(&whole(text).unwrap_or_default()).concat().as_str() {
         word if is_in("true t yes y x 1 ja j wahr waar oui vrai si verdadero", word) => Ok(true),
         word if is_in("false f no n 0 nein nee falsch onwaar non faux falso", word) => Ok(false),
         _ => Err(format!("{} is neither true nor false", shown(text))),

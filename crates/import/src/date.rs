@@ -126,6 +126,11 @@ pub(crate) fn is_date(text: &str) -> bool {
     !cell::is_digits(text) && (is_in_order(Order::DayFirst) || is_in_order(Order::MonthFirst))
 }
 
+/// Whether it is a date such as `20270108`.
+pub(crate) fn is_compact_date(text: &str) -> bool {
+    cell::is_digits(text) && Dates { order: None, zone: None }.start(text).is_ok_and(|start| start.is_some())
+}
+
 fn proven_order(text: &str) -> Option<Order> {
     let day = split(text).0;
     let (numbers, None) = fields(day).filter(|_| !day.contains('.'))? else { return None };
@@ -204,7 +209,7 @@ fn offset(zone: &str) -> Option<Offset> {
 const FIRST_YEAR: i16 = 1900;
 /// A later end, such as 9999-12-31, means none.
 const LAST_YEAR: i16 = 2999;
-const NO_DATE: &str = "now immediate immediately current open never sofort absofort direct perdirect immediat immediatement \
+const NO_DATE: &str = "now asap immediate immediately current open never sofort absofort direct perdirect immediat immediatement \
     inmediato inmediatamente";
 const FILLERS: &str = "t at st nd rd th er de of um om utc gmt mon tue wed thu fri sat sun monday tuesday wednesday thursday \
     friday saturday sunday";

@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use machine::WallTime;
 use serde::Serialize;
-use trunk::{Name, Rate, Rates, SmolStr, Tariff};
+use trunk::{Imports, Name, Rate, RateHistory, Rates, SmolStr, Tariff};
 use utoipa::ToSchema;
 
 use crate::blocks::{Blocks, is_hand_made};
@@ -128,7 +128,14 @@ pub fn merge(
     if let Some((_, prefix)) = merger.listed.keys().find(is_crowded) {
         return Err(format!("{prefix} would have more than {} rates", Rates::OF_A_PREFIX_MAX));
     }
-    (changes.currency, changes.rates) = (tariff.currency.clone(), tariff.rates.len());
+    let history = old.map(|old| RateHistory::after_import(old, &tariff, now)).unwrap_or_default();
+    let imports = Imports { options: deck.options.clone(), history };
+    // `None` would keep what the stored tariff has.
+    if tariff.imports.is_some() || imports != Imports::default() {
+        tariff.imports = Some(Box::new(imports));
+    }
+    changes.currency = tariff.currency.clone();
+    changes.rates = tariff.rates.len();
     changes.first_scheduled = merger.first_scheduled().map(export::time);
     Ok((tariff, changes))
 }
@@ -348,7 +355,8 @@ impl<'a> Merger<'a> {
         Fate::Removed(last_start.max(self.start))
     }
 
-    /// A rate stays for a day after its end, for the calls that were answered under it.
+    /// A rate stays for a day after its end, for the calls that were answered under it. Then only the
+    /// tariff's history has it.
     fn is_forgotten(&self, rate: &Rate) -> bool {
         rate.effective_until.is_some_and(|until| until.0 < self.now.0 - ENDED_KEPT_MS)
     }
@@ -386,7 +394,7 @@ impl<'a> Merger<'a> {
 }
 
 /// The old rate that a new one is compared with.
-fn predecessor<'a>(before: &'a Rates, rate: &Rate, now: WallTime) -> Option<&'a Rate> {
+pub(crate) fn predecessor<'a>(before: &'a Rates, rate: &Rate, now: WallTime) -> Option<&'a Rate> {
     before
         .same(rate)
         .or_else(|| in_force(before, rate, rate.effective_from.map_or(now, |from| from.max(now))))

@@ -20,6 +20,8 @@ pub(crate) struct Amount {
     pub(crate) price: UnitPrice,
     /// An ISO code, or `$`.
     pub(crate) currency: Option<&'static str>,
+    /// Whether the cell itself says that it is in hundredths.
+    pub(crate) names_cents: bool,
     pub(crate) is_rounded: bool,
 }
 
@@ -42,7 +44,7 @@ impl Prices {
         if let Some(price) =
             Some(text).filter(|it| it.starts_with("0.") && !in_cents).and_then(UnitPrice::parse)
         {
-            return Ok(Amount { price, currency: None, is_rounded: false });
+            return Ok(Amount { price, currency: None, names_cents: false, is_rounded: false });
         }
         let no_price = || format!("{} is no price", shown(text));
         let plain = cell::plain(text);
@@ -66,7 +68,7 @@ impl Prices {
         };
         let units = units.and_then(|units| u64::try_from(units).ok());
         let units = units.ok_or_else(|| format!("{} is too large for a price", shown(text)))?;
-        Ok(Amount { price: UnitPrice(units), currency, is_rounded })
+        Ok(Amount { price: UnitPrice(units), currency, names_cents: has_cents, is_rounded })
     }
 
     /// The digits before and behind the decimal separator.
@@ -100,10 +102,28 @@ pub(crate) fn is_price(text: &str) -> bool {
         || parts(text).is_some_and(|(before, _, after)| unit(&format!("{before} {after}")).is_some())
 }
 
-/// The currency that a text names, if it names exactly one: its ISO code, or `$`.
+/// Whether a price has digits other than zero behind its decimal separator.
+pub(crate) fn has_decimals(text: &str) -> bool {
+    let Some((_, number, _)) = parts(text) else { return false };
+    let is_fraction = |(_, rest): (&str, &str)| cell::is_digits(rest) && rest.contains(|c| c != '0');
+    number.split_once(['.', ',']).is_some_and(is_fraction) || number.contains("E-") || number.contains("e-")
+}
+
+/// The currency that a heading or a cell names, if it names exactly one: its ISO code, or `$`.
 pub(crate) fn currency(text: &str) -> Option<&'static str> {
+    currency_by(text, |word| {
+        currency_word(word).or(any_currency_word(word).filter(|code| text.contains(code) && *code != "ALL"))
+    })
+}
+
+/// The same for free text, in which a rare code is more likely a word or a name.
+pub(crate) fn common_currency(text: &str) -> Option<&'static str> {
+    currency_by(text, currency_word)
+}
+
+fn currency_by(text: &str, code_of: impl Fn(&str) -> Option<&'static str>) -> Option<&'static str> {
     let words = cell::words(text);
-    let mut named = words.iter().filter_map(|word| currency_word(word));
+    let mut named = words.iter().filter_map(|word| code_of(word));
     let signs = [("€", "EUR"), ("£", "GBP"), ("US$", "USD"), ("R$", "BRL"), ("$", "$")];
     match named.next() {
         Some(first) => named.all(|other| other == first).then_some(first),
@@ -113,7 +133,23 @@ pub(crate) fn currency(text: &str) -> Option<&'static str> {
 
 pub(crate) fn currency_word(word: &str) -> Option<&'static str> {
     let word = if is_in("euro euros eurocent eurocents", word) { "eur" } else { word };
+    let word = if word == "gbx" { "gbp" } else { word };
     CURRENCIES.split_ascii_whitespace().find(|code| code.eq_ignore_ascii_case(word))
+}
+
+/// The same with the codes of [`RARE_CURRENCIES`].
+pub(crate) fn any_currency_word(word: &str) -> Option<&'static str> {
+    currency_word(word)
+        .or_else(|| RARE_CURRENCIES.split_ascii_whitespace().find(|code| code.eq_ignore_ascii_case(word)))
+}
+
+/// Whether a cell names hundredths of a currency, as `EUR cents`, `1.2 ct` and `GBp` do.
+pub(crate) fn names_hundredths(text: &str) -> bool {
+    let is_hundredths =
+        |word: &String| is_cents(word.trim_start_matches(|c: char| c.is_ascii_digit())) || word == "gbx";
+    text.contains('¢')
+        || text.contains("GBp")
+        || (text.contains(char::is_alphabetic) && cell::words(text).iter().any(is_hundredths))
 }
 
 /// Whether a price with this code or sign can be in a currency.
@@ -145,7 +181,7 @@ fn parts(text: &str) -> Option<(&str, &str, &str)> {
 fn unit(text: &str) -> Option<(Option<&'static str>, bool)> {
     let words = cell::words(text);
     let is_known = |word: &String| {
-        currency_word(word).is_some()
+        any_currency_word(word).is_some_and(|code| currency_word(word).is_some() || text.contains(code))
             || is_cents(word)
             || is_in("us r per pro par por min minute minuut minuto call", word)
     };
@@ -163,6 +199,9 @@ fn is_ambiguous(number: &str) -> bool {
 
 /// The decimals of a [`UnitPrice`].
 const DECIMALS: i32 = 9;
-/// Codes of ISO 4217 that are recognised in text. Those that are also words, such as ALL and TRY, are left out.
+/// Codes of ISO 4217 that are recognised in any text.
 const CURRENCIES: &str = "EUR USD GBP CHF CAD AUD NZD SGD HKD JPY CNY INR SEK NOK DKK PLN CZK HUF BGN RUB UAH ZAR BRL MXN ARS \
     CLP AED SAR ILS KRW THB MYR IDR NGN KES";
+/// Further codes. Many are also words or names, so they count only in capitals, and not in free text.
+const RARE_CURRENCIES: &str = "ALL AMD AZN BAM BDT BHD BOB BYN COP CRC DOP DZD EGP GEL GHS GTQ HRK IQD IRR ISK JOD KWD KZT LBP \
+    LKR MAD MDL MKD NPR OMR PEN PHP PKR PYG QAR RON RSD TND TRY TWD TZS UGX UYU UZS VND XAF XOF";

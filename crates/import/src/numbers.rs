@@ -7,11 +7,11 @@ use trunk::{Name, Resources};
 use crate::budget::{Reserve, memory_of_numbers};
 use crate::cell::{self, is_in, shown};
 use crate::options::NumberOptions;
-use crate::phone::Phones;
+use crate::phone::{self, Phones};
 use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::{Table, Vocabulary};
-use crate::{Progress, Result};
+use crate::{Progress, Result, countries};
 
 /// One row of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,8 +43,12 @@ pub fn read_numbers(
         repeatable: &["note", "display_name", "country"],
         needed: &[&["e164"]],
         refine,
+        join: None,
     };
     let table = Table::find(bytes, options.layout(), &vocabulary, reading, reserve)?;
+    if options.country.is_none() {
+        check_north_american(&table)?;
+    }
     let owners = Owners::of(resources);
     let default = options.trunk.as_deref().map(|name| owners.trunk(name)).transpose();
     let settings = keys.iter().filter(|key| !matches!(**key, "e164" | "trunk"));
@@ -52,6 +56,7 @@ pub fn read_numbers(
         phones: Phones::new(options.country.as_deref())?,
         default: default.map_err(|why| format!("--trunk: {why}"))?,
         owners,
+        quantity: table.column("quantity"),
         own: ["e164", "trunk", "customer", "range_end", "country", "country_code", "area_code"]
             .map(|it| table.column(it)),
         settings: settings.filter_map(|key| Some((*key, table.column(key)?))).collect(),
@@ -89,6 +94,26 @@ pub fn read_numbers(
     }
 }
 
+/// Stops at a list whose numbers all have ten digits and are valid behind +1. Many are also valid as they stand.
+fn check_north_american(table: &Table) -> Result<()> {
+    let Some(at) = table.column("e164") else { return Ok(()) };
+    if table.column("country").or(table.column("country_code")).is_some() {
+        return Ok(());
+    }
+    let is_national = |text: &str| {
+        let digits: String = text.chars().filter(char::is_ascii_digit).collect();
+        !text.contains('+') && digits.len() == 10 && trunk::is_valid_number(&format!("1{digits}"))
+    };
+    let mut numbers = table.values(at).filter(|text| cell::is_numeric(text)).peekable();
+    if numbers.peek().is_some() && numbers.all(is_national) {
+        return Err(format!(
+            "{} may have North American numbers without their 1: decide with --country US, or name their country",
+            table.describe(at)
+        ));
+    }
+    Ok(())
+}
+
 struct RowReader<'a> {
     phones: Phones,
     owners: Owners<'a>,
@@ -96,6 +121,8 @@ struct RowReader<'a> {
     default: Option<&'a Name>,
     /// The number, its trunk and customer, the end of its range, its country, country code and area code.
     own: [Option<usize>; 7],
+    /// The column that says how many consecutive numbers a row stands for.
+    quantity: Option<usize>,
     settings: Vec<(&'a str, usize)>,
 }
 
@@ -111,14 +138,41 @@ impl RowReader<'_> {
 
     fn read(&self, row: Row<'_>) -> Result<NumberRow> {
         let [number, trunk, customer, end, country, code, area] = self.own.map(|at| row.get(at));
-        let phones =
-            if country.len() == 2 { Phones::new(Some(country)).unwrap_or(self.phones) } else { self.phones };
+        let plan = countries::plan(country);
+        let phones = plan.map_or(self.phones, Phones::of);
         let complete = |number: &str| joined(code, area, number);
-        let numbers = match end {
-            "" => phones.list(&complete(number)?)?,
-            _ if end.len() <= 4 => phones.range(&complete(number)?, end)?,
-            _ => phones.range(&complete(number)?, &complete(end)?)?,
+        let written = complete(number)?;
+        let mut numbers = match end {
+            "" => phones.list(&written)?,
+            _ if end.len() <= 4 => phones.range(&written, end)?,
+            _ => phones.range(&written, &complete(end)?)?,
         };
+        // Ten digits without a plus are more often a national number than a foreign one.
+        let is_short =
+            !written.starts_with(['+', '0']) && written.bytes().filter(u8::is_ascii_digit).count() <= 10;
+        if is_short && !cell::is_blank(country) {
+            let is_of = |code: &str| numbers.iter().all(|number| number[1..].starts_with(code));
+            match plan {
+                Some(plan) if !is_of(&countries::calling_code(plan)) => {
+                    return Err(format!(
+                        "{} is no number of {}: write it with a plus",
+                        shown(number),
+                        shown(country)
+                    ));
+                }
+                None if !self.phones.has_country() => {
+                    return Err(format!(
+                        "the country {} is unknown: write its ISO 3166 code, or name it with --country",
+                        shown(country)
+                    ));
+                }
+                _ => {}
+            }
+        }
+        let quantity = row.get(self.quantity);
+        if !cell::is_blank(quantity) {
+            numbers = phone::consecutive(numbers, quantity)?;
+        }
         let owner = match (trunk, customer) {
             ("", "") => self.default,
             ("", customer) => Some(self.owners.customer(customer)?),
@@ -238,11 +292,11 @@ fn has_digits_of_a_number(text: &str) -> bool {
 }
 
 /// Roles that are no settings.
-const OWN_ROLES: [&str; 5] = ["customer", "range_end", "country", "country_code", "area_code"];
+const OWN_ROLES: [&str; 6] = ["customer", "range_end", "quantity", "country", "country_code", "area_code"];
 const NUMBERS_MAX: usize = 500_000;
 
 /// Each role, its headings, and the headings that give way to those.
-const HEADINGS: [(&str, &str, &str); 10] = [
+const HEADINGS: [(&str, &str, &str); 11] = [
     (
         "e164",
         "e164 e164number number numbers phonenumber telephonenumber did dids didnumber ddi tn msisdn firstnumber startnumber \
@@ -250,6 +304,7 @@ const HEADINGS: [(&str, &str, &str); 10] = [
         "phone telephone tel telefon telefoon telefono nr first from start von van desde",
     ),
     ("range_end", "lastnumber endnumber rangeend", "to end bis tot hasta"),
+    ("quantity", "quantity qty blocksize rangesize anzahl aantal quantite cantidad", "count size"),
     ("trunk", "trunk trunkname siptrunk troncal", ""),
     (
         "customer",

@@ -29,6 +29,8 @@ pub struct RateOptions {
     pub encoding: Option<String>,
     /// The decimal separator: point or comma
     pub decimal: Option<String>,
+    /// The unit of prices that state none: whole (units of the currency, for a minute), cents or per-second
+    pub unit: Option<String>,
     /// The order in dates such as 01/02/2027: dmy or mdy
     pub date_order: Option<String>,
     /// The IANA time zone of times that name none; left out: UTC
@@ -43,6 +45,8 @@ pub struct RateOptions {
     pub origin_groups: Option<String>,
     /// Which of several rows with the same prefix, origins and date applies: first, last, highest or lowest
     pub duplicates: Option<String>,
+    /// Neither use nor keep the options of the tariff's last import
+    pub forget_options: bool,
 }
 
 /// How a list of numbers is imported.
@@ -67,6 +71,21 @@ pub struct NumberOptions {
     pub encoding: Option<String>,
 }
 
+/// How a block list is read.
+#[derive(Debug, Clone, Default)]
+pub struct BlocklistOptions {
+    /// For entries without a plus: `+31`, or `+` if they have their country code.
+    pub country_code: Option<String>,
+    /// The column of the entries, as `entry=B`.
+    pub columns: Option<String>,
+    /// The sheet of a workbook, or the member of an archive.
+    pub sheet: Option<String>,
+    /// The character between cells, or `tab`.
+    pub separator: Option<String>,
+    /// The encoding of a CSV file.
+    pub encoding: Option<String>,
+}
+
 /// The options that say where the table is.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Layout<'a> {
@@ -88,6 +107,17 @@ impl RateOptions {
 }
 
 impl NumberOptions {
+    pub(crate) fn layout(&self) -> Layout<'_> {
+        Layout {
+            columns: self.columns.as_deref(),
+            sheet: self.sheet.as_deref(),
+            separator: self.separator.as_deref(),
+            encoding: self.encoding.as_deref(),
+        }
+    }
+}
+
+impl BlocklistOptions {
     pub(crate) fn layout(&self) -> Layout<'_> {
         Layout {
             columns: self.columns.as_deref(),

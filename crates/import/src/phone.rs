@@ -22,6 +22,14 @@ impl Phones {
         Ok(Phones { country: country.map(plan).transpose()? })
     }
 
+    pub(crate) fn of(country: &'static NationalPlan) -> Phones {
+        Phones { country: Some(country) }
+    }
+
+    pub(crate) fn has_country(self) -> bool {
+        self.country.is_some()
+    }
+
     /// The numbers of a cell in E.164 form: one number, a range, or a list of both.
     pub(crate) fn list(self, text: &str) -> Result<Vec<String>> {
         let plain = cell::plain(text);
@@ -116,7 +124,7 @@ impl Phones {
                 "{} has no country code: name the country of national numbers with --country",
                 shown(text)
             )),
-            None => Err(format!("{} is no number of the --country, and has no country code", shown(text))),
+            None => Err(format!("{} is no number of its country, and has no country code", shown(text))),
         }
     }
 
@@ -125,11 +133,42 @@ impl Phones {
         let national = self.country.and_then(|plan| plan.read_written(digits));
         match national {
             Some(national) if trunk::is_valid_number(&national) => Some(national),
+            // A North American number that is not assigned yet is still no foreign one.
+            Some(national)
+                if digits.len() == 10
+                    && national.strip_prefix('1') == Some(digits)
+                    && !trunk::is_valid_number(digits) =>
+            {
+                Some(national)
+            }
             _ if trunk::has_possible_length(digits, false) => Some(digits.to_owned()),
             _ => national
                 .or_else(|| Some(self.country?.with_code(digits)))
                 .filter(|national| trunk::has_possible_length(national, false)),
         }
+    }
+}
+
+/// So many numbers from a row's one number on. A row that has a range must have so many already.
+pub(crate) fn consecutive(numbers: Vec<String>, quantity: &str) -> Result<Vec<String>> {
+    let count = cell::whole(quantity)?.parse::<u32>().ok().filter(|count| *count > 0);
+    let count = count.ok_or_else(|| format!("{} is no quantity of numbers", shown(quantity)))?;
+    match numbers.as_slice() {
+        all if all.len() == count as usize || count == 1 => Ok(numbers),
+        [first] => {
+            let first = first.trim_start_matches('+');
+            let last = (first.parse::<u64>().unwrap_or(0) + u64::from(count) - 1).to_string();
+            if last.len() != first.len() {
+                return Err(too_many(quantity));
+            }
+            let all = prefix::between(first, &last, OF_A_CELL_MAX);
+            Ok(all
+                .ok_or_else(|| too_many(quantity))?
+                .into_iter()
+                .map(|digits| format!("+{digits}"))
+                .collect())
+        }
+        all => Err(format!("the row has {} numbers, and its quantity is {count}", all.len())),
     }
 }
 

@@ -28,6 +28,19 @@ pub struct Reading {
     pub ignored_lines: Vec<u32>,
     /// Assumptions, and parts of the file that have no effect
     pub warnings: Vec<String>,
+    /// What a deck's prices are taken to be, and why
+    pub assumptions: Vec<Assumption>,
+}
+
+/// Something that holds for a whole deck.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct Assumption {
+    /// unit, currency, increments, layout or options
+    pub subject: &'static str,
+    /// What it is taken to be
+    pub value: String,
+    /// The column, line or option that says so, the tariff, or the default
+    pub source: String,
 }
 
 /// A column of the file, and what it was taken for.
@@ -57,6 +70,10 @@ impl Reading {
         if self.warnings.len() < LISTED_MAX && !self.warnings.iter().any(|known| known == warning) {
             self.warnings.push(warning.to_owned());
         }
+    }
+
+    pub(crate) fn assume(&mut self, subject: &'static str, value: &str, source: &str) {
+        self.assumptions.push(Assumption { subject, value: value.to_owned(), source: source.to_owned() });
     }
 
     pub(crate) fn ignore(&mut self, line: u32) {

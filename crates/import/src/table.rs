@@ -20,7 +20,11 @@ pub(crate) struct Vocabulary<'a> {
     pub(crate) needed: &'static [&'static [&'static str]],
     /// Corrects the roles by the values of the columns.
     pub(crate) refine: fn(&mut Table) -> Result<()>,
+    /// Makes whole tables of sheets that refer to each other.
+    pub(crate) join: Option<Join>,
 }
+
+type Join = fn(Vec<Sheet>, Reserve<'_>) -> Result<Vec<Sheet>>;
 
 /// A sheet whose columns have roles.
 #[derive(Debug)]
@@ -29,6 +33,8 @@ pub(crate) struct Table {
     /// The index of the header row.
     header: Option<usize>,
     columns: Vec<Column>,
+    /// The name of the layout, if the roles are not from headings.
+    layout: Option<&'static str>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -37,6 +43,8 @@ struct Column {
     role: Option<String>,
     rank: u8,
     is_given: bool,
+    /// Whether the layout says that it needs no role.
+    is_known: bool,
 }
 
 /// Roles that the user gave, each with its column.
@@ -63,6 +71,9 @@ impl Table {
         let fit = |sheet: &Sheet| header(sheet, &given, vocabulary).map_or(0, |(_, known)| known);
         let mut sheets = source::sheets(bytes, layout, &fit, reserve)?;
         sheets.retain(|sheet| sheet.len() > 0);
+        if let Some(join) = vocabulary.join {
+            sheets = join(sheets, reserve)?;
+        }
         reading.sheets = sheets.iter().map(|it| it.name().to_owned()).filter(|it| !it.is_empty()).collect();
         if let Some(wanted) = layout.sheet.filter(|_| !sheets.is_empty()) {
             let wanted_lower = wanted.to_lowercase();
@@ -86,7 +97,7 @@ impl Table {
                 table.sheet.len(),
             )
         });
-        let (table, outcome) = tables.pop().ok_or("the file is empty")?;
+        let (table, outcome) = tables.pop().ok_or(EMPTY_FILE)?;
         table.report(reading);
         outcome?;
         for (other, _) in tables.iter().filter(|(other, _)| other.sheet.len() > NOTE_ROWS_MAX) {
@@ -112,11 +123,11 @@ impl Table {
                 heading: heading.to_owned(),
                 role: role.map(str::to_owned),
                 rank: rank.unwrap_or(0),
-                is_given: false,
+                ..Column::default()
             }
         };
         let columns = (0..width).map(column).collect();
-        let mut table = Table { sheet, header, columns };
+        let mut table = Table { sheet, header, columns, layout: None };
         let outcome = table.give(given).and_then(|()| (vocabulary.refine)(&mut table));
         let outcome = outcome.and_then(|()| table.one_column_a_role(vocabulary));
         (table, outcome)
@@ -168,6 +179,9 @@ impl Table {
         reading.format = self.sheet.format().to_owned();
         reading.sheet = Some(self.sheet.name().to_owned()).filter(|name| !name.is_empty());
         reading.header_line = self.header.and_then(|at| self.sheet.row(at)).map(Row::line);
+        if let Some(layout) = self.layout {
+            reading.assume("layout", layout, "the values of the columns");
+        }
         let columns = self.columns.iter().enumerate().map(|(at, column)| ColumnRole {
             column: letter(at),
             heading: clipped(&column.heading),
@@ -189,7 +203,34 @@ impl Table {
 
     /// The columns that have no role and that the user has not named.
     pub(crate) fn unused(&self) -> Vec<usize> {
-        (0..self.columns.len()).filter(|at| self.columns[*at].role.is_none() && !self.is_given(*at)).collect()
+        let is_unused = |column: &Column| column.role.is_none() && !column.is_given && !column.is_known;
+        (0..self.columns.len()).filter(|at| is_unused(&self.columns[*at])).collect()
+    }
+
+    /// The number of its columns.
+    pub(crate) fn width(&self) -> usize {
+        self.columns.len()
+    }
+
+    pub(crate) fn role(&self, at: usize) -> Option<&str> {
+        self.columns.get(at)?.role.as_deref()
+    }
+
+    pub(crate) fn has_header(&self) -> bool {
+        self.header.is_some()
+    }
+
+    pub(crate) fn set_layout(&mut self, name: &'static str) {
+        self.layout = Some(name);
+    }
+
+    /// Gives a column the role that it has in a known layout, unless the user has named the column.
+    pub(crate) fn set_known(&mut self, at: usize, role: Option<&str>) {
+        let is_taken = role.is_some_and(|role| self.all(role).any(|other| self.is_given(other)));
+        if let Some(column) = self.columns.get_mut(at).filter(|column| !column.is_given) {
+            column.role = if is_taken { None } else { role.map(str::to_owned) };
+            column.is_known = true;
+        }
     }
 
     pub(crate) fn set(&mut self, at: usize, role: Option<&str>) {
@@ -231,10 +272,14 @@ impl Table {
         values.clone().filter(|text| test(text)).count() * 2 > values.count()
     }
 
-    /// The rows above the header, each as one text.
-    pub(crate) fn titles(&self) -> Vec<String> {
-        let rows = self.sheet.rows(0).take(self.header.unwrap_or(0));
-        rows.map(|row| row.filled().collect::<Vec<_>>().join(" ")).collect()
+    /// The rows above the header.
+    pub(crate) fn title_rows(&self) -> impl Iterator<Item = Row<'_>> {
+        self.sheet.rows(0).take(self.header.unwrap_or(0))
+    }
+
+    /// All rows, with the titles and the header.
+    pub(crate) fn rows(&self) -> impl Iterator<Item = Row<'_>> {
+        self.sheet.rows(0)
     }
 
     /// The number of cells of a CSV file's header.
@@ -243,24 +288,24 @@ impl Table {
     }
 
     /// Reads each data row. A row without the marks of data is a note if it has one cell, or stands above or below all data.
-    pub(crate) fn each_row(
-        &self,
+    pub(crate) fn each_row<'a>(
+        &'a self,
         has_data: impl Fn(Row<'_>) -> bool,
         (reading, progress): (&mut Reading, Progress<'_>),
-        mut read: impl FnMut(Row<'_>, &mut Reading) -> Result<()>,
+        mut read: impl FnMut(Row<'a>, &mut Reading) -> Result<()>,
     ) {
         let header = self.header.and_then(|at| self.sheet.row(at));
         let is_remark =
             |row: Row<'_>| is_remark(row) || header.is_some_and(|it| it.filled().eq(row.filled()));
-        let mut data = self.body().filter(|row| has_data(*row) && !is_remark(*row)).map(Row::line);
-        let first = data.next().unwrap_or(u32::MAX);
-        let lines = first..=data.next_back().unwrap_or(first);
+        let is_data = |row: Row<'_>| has_data(row) && !is_remark(row);
+        let first = self.body().position(is_data).unwrap_or(usize::MAX);
+        let end = self.body().count() - self.body().rev().position(is_data).unwrap_or(0);
         let width = self.csv_width();
         for (at, row) in self.body().enumerate() {
             if at % PROGRESS_ROWS == 0 {
                 progress(at, self.sheet.len());
             }
-            let is_among_data = || lines.contains(&row.line()) && row.filled().nth(1).is_some();
+            let is_among_data = || (first..end).contains(&at) && row.filled().nth(1).is_some();
             if is_remark(row) || !(has_data(row) || is_among_data()) {
                 reading.ignore(row.line());
                 continue;
@@ -346,6 +391,7 @@ fn listed(names: &[String]) -> String {
     }
 }
 
+pub(crate) const EMPTY_FILE: &str = "the file is empty";
 /// The role that takes a column out of use.
 const IGNORE: &str = "ignore";
 /// The header is among the first rows.

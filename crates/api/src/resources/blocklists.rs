@@ -4,6 +4,7 @@ use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Json;
+use import::{BlocklistOptions, Reading};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
 use trunk::{Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, Word as _};
@@ -12,6 +13,7 @@ use utoipa::ToSchema;
 use crate::access::Caller;
 use crate::http::{Query, large};
 use crate::problem::{Code, Problem};
+use crate::resources::imports::LARGE;
 use crate::resources::numbers::{international_prefix, require_version};
 use crate::resources::{decided, fenced};
 use crate::uploads::Upload;
@@ -52,6 +54,14 @@ pub(crate) struct FileQuery {
     mode: Option<String>,
     /// For entries without a plus: +31, or + if they have their country code
     country_code: Option<String>,
+    /// The column of the entries, by heading or letter: `entry=B`
+    columns: Option<String>,
+    /// The sheet of a workbook, or the member of an archive
+    sheet: Option<String>,
+    /// The character between cells, or `tab`
+    separator: Option<String>,
+    /// The encoding of a CSV file, such as windows-1252
+    encoding: Option<String>,
     /// Report what would change, and change nothing
     #[serde(default)]
     dry_run: bool,
@@ -148,16 +158,25 @@ pub(crate) async fn load(
         Some("+" | "") => Some("+".to_owned()),
         other => other.map(international_prefix).transpose()?,
     };
-    if body.starts_with(b"PK\x03\x04") {
-        return Err(Problem::bad("this is a spreadsheet or an archive: save the list as CSV or text"));
-    }
-    let turn = upload.turn_up_to((TEXT_COPIES + ENTRY_BYTES) * body.len()).await;
+    let options = BlocklistOptions {
+        country_code: code,
+        columns: query.columns,
+        sheet: query.sheet,
+        separator: query.separator,
+        encoding: query.encoding,
+    };
+    let is_packed = body.starts_with(b"PK");
+    let turn =
+        upload.turn_up_to(if is_packed { LARGE } else { MEMORY_PER_BYTE * body.len() + MEMORY_BASE }).await;
     let entries = turn.run(move |turn| {
-        let lines = body.split(|byte| b"\r\n".contains(byte)).filter(|line| !line.is_empty()).count();
-        turn.reserve(TEXT_COPIES * body.len() + ENTRY_BYTES * lines).map_err(|why| vec![why])?;
-        // Only the first column is read, and its digits are the same in every 8-bit encoding.
-        let text = config::text(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into_owned());
-        trunk::read_blocklist(&text, code.as_deref())
+        let mut reading = Reading::default();
+        let entries = import::read_blocklist(&body, &options, &mut reading, &|bytes| turn.reserve(bytes));
+        let entries = entries.map_err(|why| vec![why])?;
+        if reading.problems.is_empty() {
+            return Ok(entries);
+        }
+        reading.problems.truncate(PROBLEMS_MAX);
+        Err(reading.problems)
     });
     let entries = entries.await?.map_err(Problem::file)?;
     if entries.is_empty() {
@@ -262,10 +281,11 @@ async fn note(
     }
 }
 
-/// Decoding may triple a file, in a buffer that grows.
-const TEXT_COPIES: usize = 6;
-/// The memory of an entry, until it is stored.
-const ENTRY_BYTES: usize = 64;
+/// The most memory that a byte of a text file takes until its entries are stored, and what any file takes.
+const MEMORY_PER_BYTE: usize = 70;
+const MEMORY_BASE: usize = 64 << 10;
+/// So many bad lines are reported.
+const PROBLEMS_MAX: usize = 20;
 const PAGE_MAX: usize = 100_000;
 /// The most entries to which a tenant's token can fill one list.
 const OF_A_TENANT_MAX: usize = 100_000;

@@ -15,6 +15,7 @@ Route::delete("/v1/{kind}/{name}", Cluster(Admin), super::delete).named("delete_
 Route::post("/v1/apply", Own(Admin), super::apply).named("apply", "puts a file of resources in place, all or nothing; with `If-None-Match: *` only if all are new").header(IF_NONE_MATCH).takes_large(Content::Json(any_object)),
 Route::get("/v1/forms/{kind}", Own(Read), forms::get).named("get_form", "the settings that the caller may change, with help and defaults"),
 Route::post("/v1/import/rates", Cluster(Admin), imports::rates::post).named("import_rates", "imports a rate deck (CSV, XLSX or zip) into a tariff, and reports its columns and changes").takes_large(Content::File("application/octet-stream")).gives(Content::json::<imports::rates::RateImport>()),
+Route::get("/v1/tariffs/{name}/history", Cluster(Read), imports::history::page).named("list_former_rates", "a page of the rates that imports have replaced in a tariff"),
 Route::post("/v1/import/numbers", Cluster(Admin), imports::numbers::post).named("import_numbers", "imports a list of numbers (CSV, XLSX or zip), and reports its columns and changes").takes_large(Content::File("application/octet-stream")).gives(Content::json::<imports::numbers::NumberImport>()),
 Route::post("/v1/numbers/delete", Cluster(Admin), numbers::delete).named("delete_numbers", "removes many numbers, all or none").takes_large(Content::json::<numbers::NumberSelection>()),
 Route::post("/v1/trunks/{name}/suspend", Cluster(Operate), suspension::suspend_trunk).named("suspend_trunk", "rejects its calls, other than emergency calls"),

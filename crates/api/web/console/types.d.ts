@@ -119,7 +119,7 @@ declare namespace Api {
   interface Reading {
     format: string; sheet: Maybe<string>; sheets: string[]; rows: number; bad_rows: number; roles: string[];
     columns: { column: string; heading: string; role: Maybe<string>; examples: string[] }[]; problems: string[];
-    warnings: string[];
+    warnings: string[]; assumptions?: { subject: string; value: string; source: string }[];
   }
   interface Imported {
     file: Reading;

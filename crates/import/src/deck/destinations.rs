@@ -1,5 +1,6 @@
 //! The prefixes and origins of a row, from whichever columns a deck has for them.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use trunk::SmolStr;
@@ -20,6 +21,10 @@ pub(super) struct Destinations {
     origins: Option<usize>,
     /// The column that says whether prefixes are stored as they are written.
     exact: Option<usize>,
+    /// The column with the last prefix of a range.
+    end: Option<usize>,
+    /// Whether a dash stands between a country code and the rest, and marks no range.
+    dash_joins: bool,
     groups: BTreeMap<String, Vec<String>>,
 }
 
@@ -58,8 +63,11 @@ impl Destinations {
             }
             groups.insert(cell::words(&name).concat(), list);
         }
+        let form = form(table, given.is_some() || table.column("exact_prefix").is_some(), code)?;
         Ok(Destinations {
-            form: form(table, given.is_some() || table.column("exact_prefix").is_some(), code)?,
+            form,
+            end: table.column("prefix_end"),
+            dash_joins: matches!(form, Form::Whole(at) if dash_joins(table, at)),
             code: code.map(str::to_owned),
             origins: table.column("origins"),
             exact: table.column("exact_prefix"),
@@ -81,14 +89,28 @@ impl Destinations {
             Form::Whole(at) if cell::truth(row.get(self.exact))? => {
                 return Ok(vec![exact(row.get(at))?.into()]);
             }
-            Form::Whole(at) => prefix::list(row.get(at), Part::Whole)?,
-            Form::Split { code, area } => self.joined(row.get(code), row.get(area))?,
+            Form::Whole(at) if self.dash_joins && split_at_dash(row.get(at)).is_some() => {
+                prefix::list(&self.with_end(&row.get(at).replace('-', ""), row), Part::Whole)?
+            }
+            Form::Whole(at) => prefix::list(&self.with_end(row.get(at), row), Part::Whole)?,
+            Form::Split { code, area } => self.joined(row.get(code), &self.with_end(row.get(area), row))?,
+            Form::Exchange { .. } if !is_blank(row.get(self.end)) => {
+                return Err("NPA-NXX codes can't have their range's end in another column".to_owned());
+            }
             Form::Exchange { npa, nxx } => exchanges(row.get(npa), nxx.map(|at| row.get(at)))?,
         };
         if digits.is_empty() {
             return Err("the prefix is missing".to_owned());
         }
         digits.iter().map(|digits| international(digits).map(SmolStr::from)).collect()
+    }
+
+    /// A prefix, as a range if the row has an end for it.
+    fn with_end<'a>(&self, first: &'a str, row: Row<'_>) -> Cow<'a, str> {
+        match row.get(self.end) {
+            last if is_blank(last) || last == first => Cow::Borrowed(first),
+            last => Cow::Owned(format!("{first} - {last}")),
+        }
     }
 
     pub(super) fn origins(&self, row: Row<'_>) -> Result<Origins> {
@@ -161,7 +183,9 @@ fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form> {
         (_, _, Some(npa)) => Ok(Form::Exchange { npa, nxx }),
         _ => match (country, area) {
             (Some(at), None) => Ok(Form::Whole(at)),
-            (None, Some(at)) if code.is_none() && is_decided => Ok(Form::Whole(at)),
+            (None, Some(at)) if code.is_none() && (is_decided || has_country_codes(table, at)) => {
+                Ok(Form::Whole(at))
+            }
             (None, Some(at)) if code.is_none() => Err(format!(
                 "{} has area codes: give their country code with --country-code, or --country-code none if they include it",
                 table.describe(at)
@@ -192,6 +216,29 @@ fn whole(table: &Table, at: usize, is_decided: bool, code: Option<&str>) -> Resu
         )),
         None => Ok(Form::Whole(at)),
     }
+}
+
+/// The country code and the rest of a cell such as `93-70`. In `1264-581`, the code has its NPA.
+fn split_at_dash(text: &str) -> Option<(&str, &str)> {
+    let (code, rest) = text.trim_start_matches('+').split_once('-')?;
+    let has_npa = code.len() == 4 && code.starts_with('1') && !rest.starts_with('1');
+    (is_digits(code) && is_digits(rest) && (code.len() <= 3 || has_npa)).then_some((code, rest))
+}
+
+/// Whether a column has a cell such as `93-70`, which can't be a range, and no cell that can only be a range.
+fn dash_joins(table: &Table, at: usize) -> bool {
+    let mut dashed = table.values(at).filter(|text| text.contains('-') && cell::is_numeric(text));
+    // `1-242` is usual in any deck.
+    let is_no_range = |(code, rest): (&str, &str)| {
+        (2..=3).contains(&code.len()) && (code.len() != rest.len() || rest < code)
+    };
+    dashed.clone().filter_map(split_at_dash).any(is_no_range)
+        && dashed.all(|text| split_at_dash(text).is_some() || text.matches('-').count() > 1)
+}
+
+/// Whether most cells of a column of area codes begin with a country code and a dash.
+fn has_country_codes(table: &Table, at: usize) -> bool {
+    dash_joins(table, at) && table.mostly(at, |text| split_at_dash(text).is_some())
 }
 
 /// No NPA begins with 1, so a 1 before it is the country code.

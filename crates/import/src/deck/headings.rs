@@ -1,41 +1,25 @@
 //! The roles of a deck's columns, and their headings in English, German, Dutch, French and Spanish.
 
-use super::increments;
+use super::{cgrates, headless, increments};
 use crate::cell::{self, is_in, words};
-use crate::options::RateOptions;
-use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::{Table, Vocabulary, letter};
 use crate::{Result, date, money};
+
+/// A table needs one of these roles.
+pub(super) const PREFIX_ROLES: &[&str] = &["prefix", "country_code", "area_code", "npanxx", "npa"];
+/// The roles that several columns may have.
+pub(super) const REPEATABLE_ROLES: &[&str] = &["destination", "country", "status", "comment", "free_seconds"];
 
 pub(super) fn vocabulary() -> Vocabulary<'static> {
     Vocabulary {
         roles: HEADINGS.iter().map(|(role, ..)| *role).collect(),
         role_of,
-        repeatable: &["destination", "country", "status", "comment", "free_seconds"],
-        needed: &[&["prefix", "country_code", "area_code", "npanxx", "npa"], &["per_minute"]],
+        repeatable: REPEATABLE_ROLES,
+        needed: &[PREFIX_ROLES, &["per_minute"]],
         refine,
+        join: Some(cgrates::join),
     }
-}
-
-/// Reports unused columns that look as if they changed what a call costs.
-pub(super) fn check_unused(table: &Table, options: &RateOptions, reading: &mut Reading) -> Result<()> {
-    let has_date = table.column("effective_from").is_some() || options.effective.is_some();
-    for at in table.unused() {
-        let (name, letter) = (table.describe(at), letter(at));
-        if !has_date && table.mostly(at, date::is_date) {
-            return Err(format!(
-                "{name} has dates: say what they are with --column effective_from={letter}, effective_until={letter} or ignore={letter}"
-            ));
-        }
-        let words = words(table.heading(at));
-        let has = |list: &str| words.iter().any(|word| is_in(list, word));
-        let is_charged = |text: &str| money::is_price(text) && text.contains(|c| ('1'..='9').contains(&c));
-        if has(PRICE_WORDS) && !has(EARLIER_WORDS) && table.values(at).any(is_charged) {
-            reading.warn(&format!("{name} looks like a price, and is not used"));
-        }
-    }
-    Ok(())
 }
 
 fn role_of(heading: &str) -> Option<(&'static str, u8)> {
@@ -43,10 +27,14 @@ fn role_of(heading: &str) -> Option<(&'static str, u8)> {
     let has = |list: &str| all.iter().any(|word| is_in(list, word));
     let without = |words: &[String], more: &str| -> String {
         let is_noise = |word: &str| is_in(NOISE, word) || is_in(more, word);
-        let is_unit = |word: &str| money::currency_word(word).is_some() || money::is_cents(word);
+        let is_rare_code = |word: &str| {
+            money::any_currency_word(word).is_some_and(|code| money::currency(heading) == Some(code))
+        };
+        let is_unit =
+            |word: &str| money::currency_word(word).is_some() || is_rare_code(word) || money::is_cents(word);
         words.iter().map(String::as_str).filter(|word| !is_noise(word) && !is_unit(word)).collect()
     };
-    let is_price = |role: &str| is_in("per_minute setup intrastate indeterminate", role);
+    let is_price = |role: &str| is_in("per_minute next_per_minute setup intrastate indeterminate", role);
     let exact = named(&all.concat()).or_else(|| named(&without(&all, "")));
     // What stands in brackets is a unit or a format, except behind a price: `Rate (peak)`.
     let before_bracket = words(heading.split(['(', '[']).next().unwrap_or_default());
@@ -72,6 +60,10 @@ fn named(name: &str) -> Option<(&'static str, u8)> {
 
 /// Headings such as `Destination` and `Country code` have different meanings in different decks; the values decide.
 fn refine(table: &mut Table) -> Result<()> {
+    if !table.has_header() {
+        headless::infer_roles(table);
+    }
+    price_columns(table);
     let inferred =
         |table: &Table, role: &str| table.all(role).filter(|at| !table.is_given(*at)).collect::<Vec<_>>();
     let is_name = |text: &str| !text.contains(char::is_numeric);
@@ -85,6 +77,13 @@ fn refine(table: &mut Table) -> Result<()> {
         // A column of origins' names beside that of their prefixes.
         if has_names(table, at) && table.all("origins").any(|other| table.mostly(other, cell::is_numeric)) {
             table.set(at, None);
+        }
+    }
+    for role in ["enabled", "removed"] {
+        for at in inferred(table, role) {
+            if table.mostly(at, date::is_date) {
+                table.set(at, None);
+            }
         }
     }
     let has_key =
@@ -106,6 +105,52 @@ fn refine(table: &mut Table) -> Result<()> {
         table.set(at, Some("increments"));
     }
     codes(table)
+}
+
+/// Corrects the roles that depend on which column has the price.
+fn price_columns(table: &mut Table) {
+    let named = |table: &Table, names: &str| {
+        let is_named = |at: &usize| !table.is_given(*at) && is_in(names, &words(table.heading(*at)).concat());
+        (0..table.width()).find(is_named)
+    };
+    // A2Billing has the customer's price and the operator's cost side by side, each with its increments.
+    if let (Some(_), Some(cost)) = (named(table, "rateinitial"), named(table, "buyrate")) {
+        table.set(cost, None);
+    }
+    let price = words(table.heading(table.column("per_minute")));
+    if price.concat() == "buyrate" {
+        for (selling, buying, role) in [
+            ("initblock", "buyrateinitblock", "first_increment"),
+            ("billingblock", "buyrateincrement", "next_increment"),
+        ] {
+            if let Some(at) = named(table, buying) {
+                if let Some(selling) = named(table, selling) {
+                    table.set_known(selling, None);
+                }
+                table.set_known(at, Some(role));
+            }
+        }
+    }
+    // Beside `Current rate`, `Next rate` is a future price.
+    let is_for_first_increment = price.iter().any(|word| is_in("initial first 1", word));
+    if let Some(at) =
+        table.column("next_per_minute").filter(|at| !table.is_given(*at) && !is_for_first_increment)
+    {
+        table.set(at, None);
+    }
+    // Beside another price, `Min` is the minimum duration.
+    if let Some(at) = named(table, "min")
+        && table.column("per_minute").is_some_and(|price| price != at)
+        && table.column("first_increment").is_none()
+        && table.mostly(at, increments::is_usual)
+    {
+        table.set(at, Some("first_increment"));
+    }
+    if let Some(at) = table.column("unit").filter(|at| !table.is_given(*at))
+        && table.mostly(at, increments::is_usual_pair)
+    {
+        table.set(at, None);
+    }
 }
 
 /// Decides whether the prefix column repeats the country code, or follows it.
@@ -138,22 +183,22 @@ fn codes(table: &mut Table) -> Result<()> {
 /// Words that do not change the meaning of a heading.
 const NOISE: &str = "in en per pro par por de du d del la le of the a net netto ht excl exkl ex vat btw mwst iva sin us utc gmt";
 const SECONDS: &str = "s sec secs second seconds sek sekunden seconden secondes segundos seg";
-const PRICE_WORDS: &str =
-    "rate rates price cost fee charge surcharge preis gebuhr tarief prijs prix tarif precio tarifa";
 const EARLIER_WORDS: &str = "old previous prev prior last current alt alter bisher oud oude vorig ancien anterior change \
     difference diff status internal pvt";
 
 /// Each role, its headings, and the headings that give way to those. They are in lower case, without accents, spaces and noise.
-const HEADINGS: [(&str, &str, &str); 28] = [
+const HEADINGS: [(&str, &str, &str); 33] = [
     (
         "prefix",
         "prefix prefixes code codes dialcode dialcodes dialingcode dialingcodes diallingcode diallingcodes dialprefix \
          dialingprefix diallingprefix destinationprefix destinationprefixes destinationcode destinationcodes destprefix \
          destcode dstcode dstprefix numberprefix e164 e164prefix e164code fullcode fullprefix dialstring digits dialeddigits \
-         dialdigits breakoutcode breakoutcodes numberingplan vorwahl vorwahlen prafix praefix zielvorwahl rufnummerngasse gasse \
+         dialdigits breakoutcode breakoutcodes completecode numberingplan vorwahl vorwahlen prafix praefix zielvorwahl rufnummerngasse gasse \
          kengetal kengetallen prefixen prefixe indicatif indicatifs prefijo prefijos codigo codigos",
-        "number numbers pattern numberrange nummer rufnummer nummerreeks numero",
+        "number numbers pattern numberrange nummer rufnummer nummerreeks numero prefixfrom codefrom prefixstart startprefix \
+         rangestart firstprefix",
     ),
+    ("prefix_end", "prefixto codeto prefixend endprefix rangeend lastprefix", ""),
     (
         "country_code",
         "countrycode countrycodes cc countryprefix countrydialcode countrycallingcode callingcode iddcode landervorwahl \
@@ -174,7 +219,7 @@ const HEADINGS: [(&str, &str, &str); 28] = [
         "destination",
         "destination destinations destinationname dest destname codename dstcodename ziel zielname zielnetz reiseziel bestemming \
          bestemmingen nomdestination destino destinos nombredestino",
-        "description destinationdescription desc name ratename prefixname breakout zone region location route network \
+        "description destinationdescription desc name ratename prefixname breakout zone region location route network networkname targetpatternname \
          bezeichnung beschreibung omschrijving naam libelle nom descripcion nombre",
     ),
     ("country", "country countryname land pays pais", ""),
@@ -185,13 +230,16 @@ const HEADINGS: [(&str, &str, &str); 28] = [
          interstate interstaterate interrate rateinter preis preismin preisminute minutenpreis neuerpreis preisneu entgelt tarif \
          tarifmin tarifminute tarief tariefmin tariefminuut minuuttarief nieuwtarief prijs prijsmin prijsminuut prix prixmin \
          prixminute nouveautarif nouveauprix cout coutminute precio preciomin preciominuto tarifa tarifamin tarifaminuto \
-         nuevatarifa nuevoprecio coste costo costeminuto costominuto",
-        "currentrate currentprice min minute minuut minuto",
+         nuevatarifa nuevoprecio coste costo costeminuto costominuto ratesmin \
+         ratesminute minutecharge chargeminute rateinitial sellingrate initialrate initialprice firstrate firstprice price1",
+        "currentrate currentprice min minute minuut minuto ppm",
     ),
+    ("next_per_minute", "nextrate nextprice pricen subsequentrate", ""),
+    ("unit", "unit units per rateunit priceunit einheit eenheid unite unidad", ""),
     ("intrastate", "intrastate intra intrarate intrastaterate rateintra", ""),
     (
         "indeterminate",
-        "indeterminate indeterminaterate ij ijrate nonjurisdictional nonjurisdictionalrate unknownrate",
+        "indeterminate indeterminaterate indrate rateind ij ijrate nonjurisdictional nonjurisdictionalrate unknownrate",
         "",
     ),
     (
@@ -201,7 +249,7 @@ const HEADINGS: [(&str, &str, &str); 28] = [
          ratesurcharge verbindungsentgelt verbindungsgebuhr verbindungspreis einmalentgelt preisanruf preisverbindung \
          starttarief startkosten fraisconnexion coutconnexion miseenrelation miserelation fraismiserelation prixappel \
          establecimiento establecimientollamada costeestablecimiento cargoconexion preciollamada",
-        "",
+        "ppc",
     ),
     (
         "increments",
@@ -216,7 +264,7 @@ const HEADINGS: [(&str, &str, &str); 28] = [
          mindur minduration minimumduration minimum minimumseconds minseconds rateminimum minvolume mcd mbseconds ersttakt \
          erstertakt mindestdauer minimumduur eersteinterval dureeminimale dureeminimum premierpalier duracionminima \
          incrementoinicial intervaloinicial",
-        "",
+        "minimal",
     ),
     (
         "next_increment",
@@ -224,7 +272,7 @@ const HEADINGS: [(&str, &str, &str); 28] = [
          subsequentincrement additionalincrement billingincrement billingincrementseconds subsequent subsequentbilling incdur \
          inc succduration rateincrement billingblock step nextstep chargeperiod secgranularity granularity ibseconds folgetakt \
          vervolginterval paliersuivant incremento intervalo",
-        "",
+        "resolution resolutiontime",
     ),
     (
         "effective_from",
@@ -238,7 +286,7 @@ const HEADINGS: [(&str, &str, &str); 28] = [
     ("effective_time", "effectivetime", ""),
     (
         "effective_until",
-        "effectiveuntil effectiveto effectivetill effectiveenddate enddate validto validuntil validtill expirydate expirationdate \
+        "effectiveuntil effectiveto effectivetill effectiveenddate enddate stopdate validto validuntil validtill expirydate expirationdate \
          expiry expiration expires dateto todate gultigbis gueltigbis enddatum einddatum geldigtot geldigtm datefin \
          dateexpiration valablejusquau fechafin validohasta vigentehasta fechavencimiento",
         "",
@@ -248,7 +296,7 @@ const HEADINGS: [(&str, &str, &str); 28] = [
         "origins origin originationprefixes originationprefix originationcode originationcodes origination originprefix \
          originprefixes origincode origincodes srccode srccodes srcprefix sourcecode sourceprefix anumber anumberprefix aprefix \
          cliprefix calleridprefix callerprefix calleridnumbers ursprung herkunft herkomst oorsprong origine origen",
-        "srccodename origingroup originname originzone",
+        "srccodename origingroup originname originzone origintype",
     ),
     (
         "status",
@@ -261,11 +309,17 @@ const HEADINGS: [(&str, &str, &str); 28] = [
         "comment comments remark remarks note notes bemerkung hinweis opmerking commentaire remarque comentario observaciones",
         "",
     ),
-    ("blocked", "blocked block isblocked barred forbidden gesperrt geblokkeerd bloque bloqueado", ""),
+    (
+        "blocked",
+        "blocked block isblocked barred forbidden rejectcalls gesperrt geblokkeerd bloque bloqueado",
+        "",
+    ),
+    ("removed", "discontinued deleted", ""),
+    ("enabled", "active isactive isenabled aktiv actief actif activo", ""),
     ("direction", "direction incoming richtung richting sens sentido direccion", ""),
     (
         "currency",
-        "currency curr ccy currencycode wahrung waehrung valuta munt devise monnaie moneda divisa",
+        "currency curr ccy currencycode currencyname wahrung waehrung valuta munt devise monnaie moneda divisa",
         "",
     ),
     (

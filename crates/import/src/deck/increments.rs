@@ -36,17 +36,28 @@ pub(super) fn of_two(first: &str, next: &str, default: Option<[u32; 2]>) -> Resu
 
 /// Whether a cell is such as `60/60`, which hardly means anything else.
 pub(super) fn is_usual_pair(text: &str) -> bool {
-    let is_usual = |seconds: &str| cell::is_in("1 6 10 12 15 18 20 30 60 120 180", seconds.trim());
     text.split_once(['/', '+']).is_some_and(|(first, next)| is_usual(first) && is_usual(next))
 }
 
-fn seconds(text: &str) -> Result<Option<u32>> {
+/// Whether it is a number of seconds that carriers use as an increment.
+pub(super) fn is_usual(text: &str) -> bool {
+    // With a leading zero, it is a part of a date.
+    !text.starts_with('0')
+        && matches!(seconds(text), Ok(Some(1 | 6 | 10 | 12 | 15 | 18 | 20 | 30 | 60 | 120 | 180)))
+}
+
+/// The seconds in a cell. `None` if it is empty or zero.
+pub(super) fn seconds(text: &str) -> Result<Option<u32>> {
     if let Ok(seconds @ 1..=SECONDS_MAX) = text.parse() {
         return Ok(Some(seconds));
     }
     let text = text.trim();
     if cell::is_blank(text) {
         return Ok(None);
+    }
+    let minutes = text.strip_suffix("min").or_else(|| text.strip_suffix('m'));
+    if let Some(minutes @ 1..) = minutes.and_then(|digits| digits.trim().parse::<u8>().ok()) {
+        return Ok(Some(60 * u32::from(minutes)));
     }
     let bare = ["seconds", "secs", "sec", "sek", "s"]
         .iter()

@@ -1,25 +1,38 @@
 //! A rate deck: the rows of a file as rates.
 
+mod assumptions;
+mod cgrates;
 mod destinations;
 mod duplicates;
 mod headings;
+mod headless;
 mod increments;
+mod kept;
+mod median;
+mod notes;
+mod prices;
 mod rows;
 mod status;
-mod titles;
+mod unit;
+mod unused;
 
 use std::collections::BTreeSet;
 
 use machine::WallTime;
-use trunk::{Rate, SmolStr};
+use trunk::{DeckOptions, Rate, SmolStr, Tariff};
 
-use crate::cell::shown;
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
+use crate::sheet::Row;
 use crate::table::Table;
-use crate::{Progress, Reserve, Result, money};
+use crate::{Progress, Reserve, Result, cell, money};
+use assumptions::Assumptions;
+use destinations::Destinations;
 use duplicates::Keep;
+use notes::Notes;
+use prices::PriceReader;
 use rows::RowReader;
+use unit::Units;
 
 /// The rates of a file. No two of them are for the same prefix, origin and start.
 #[derive(Debug, Clone, Default)]
@@ -35,6 +48,17 @@ pub struct Deck {
     pub(crate) skipped: BTreeSet<SmolStr>,
     /// Whether it has the columns of an export, and so can state every kind of rate.
     pub(crate) is_export: bool,
+    /// The options that the tariff keeps for the next deck.
+    pub(crate) options: Option<DeckOptions>,
+}
+
+/// What a deck is read for.
+#[derive(Debug, Clone, Copy)]
+pub struct Target<'a> {
+    /// The tariff that gets the rates, if it exists.
+    pub tariff: Option<&'a Tariff>,
+    /// The time of the import.
+    pub now: WallTime,
 }
 
 /// What a row says about one prefix.
@@ -60,60 +84,61 @@ pub(crate) enum EntryKind {
 /// Reads a rate deck. Bad rows are in `reading`, and not in the deck.
 ///
 /// # Errors
-/// The file as a whole can't be read, or an option is wrong.
+/// The file as a whole can't be read, an option is wrong, or a price could be wrong until an option decides.
 pub fn read_deck(
     bytes: &[u8],
-    options: &RateOptions,
+    given: &RateOptions,
+    target: Target<'_>,
     reading: &mut Reading,
     progress: Progress<'_>,
     reserve: Reserve<'_>,
 ) -> Result<Deck> {
+    let stored = target.tariff.and_then(Tariff::deck_options);
+    let kept::Found { table, options, kept } = kept::find_table(bytes, given, stored, reading, reserve)?;
     let keeps =
         [("first", Keep::First), ("last", Keep::Last), ("highest", Keep::Highest), ("lowest", Keep::Lowest)];
     let keep = options::word("--duplicates", options.duplicates.as_deref(), &keeps)?;
-    let table = Table::find(bytes, options.layout(), &headings::vocabulary(), reading, reserve)?;
-    headings::check_unused(&table, options, reading)?;
-    let mut reader = RowReader::new(&table, options, reading, reserve)?;
-    let has_data = reader.data_test();
+    unused::check(&table, &options, reading)?;
+
+    let destinations = Destinations::new(&table, &options)?;
+    let (keys, price) = (destinations.columns(), table.column("per_minute"));
+    let has_data = |row: Row<'_>| {
+        keys.iter().any(|at| cell::is_numeric(row.get(*at))) || money::is_price(row.get(price))
+    };
+    let notes = Notes::of(&table, has_data);
+    let assumptions = Assumptions { table: &table, notes: &notes, given, options: &options, target };
+    let units = Units::of(&table, &options, &notes, assumptions.likely_currency().as_deref())?;
+    let prices = PriceReader::new(&table, &options, units)?;
+    let mut reader = RowReader::new(&table, &options, destinations, prices, reserve)?;
+    reader.find_start(&table, &options, &notes, target.now, reading)?;
     table.each_row(has_data, (reading, progress), |row, reading| reader.read(row, reading));
-    let (mut deck, named) = reader.finish()?;
+    let (mut deck, findings) = reader.finish()?;
     if reading.rows == 0 {
         return Err("the file has no rows with rates".to_owned());
     }
-    deck.currency = currency(options, named, titles::currency(&table.titles()), reading)?;
     duplicates::resolve(&mut deck.entries, keep, reading);
+    deck.options = kept;
+
+    assumptions.unit(&findings, reading);
+    let currency = assumptions.currency(&mut deck, &findings, reading)?;
+    assumptions.increments(&deck, reading)?;
+    // Bad rows are reported first. A unit that the tariff has kept does not vouch for this deck's prices.
+    let is_whole = reading.bad_rows == 0 || options.skip_bad_rows;
+    if let Some(currency) = currency
+        && is_whole
+        && given.unit.is_none()
+        && !deck.is_export
+    {
+        median::check(&deck, &currency, target)?;
+    }
     Ok(deck)
 }
 
-/// `named`: by the table. `titled`: by the lines above it, and whether they call it the currency.
-fn currency(
-    options: &RateOptions,
-    named: Option<String>,
-    titled: Option<(&'static str, bool)>,
-    reading: &mut Reading,
-) -> Result<Option<String>> {
-    let given = options.currency.as_deref().map(str::to_ascii_uppercase);
-    if let Some(given) = given.as_deref().filter(|it| !is_code(it)) {
-        return Err(format!("--currency {} is no code of ISO 4217, such as EUR", shown(given)));
-    }
-    let in_title = titled.map(|(code, _)| code.to_owned());
-    let is_certain = named.is_some() || titled.is_some_and(|(_, is_labelled)| is_labelled);
-    let in_file = match (named, in_title) {
-        (Some(sign), Some(code)) if money::fits(&sign, &code) => Some(code),
-        (named, in_title) => named.or(in_title),
-    };
-    match (&given, &in_file) {
-        (Some(given), Some(in_file)) if !money::fits(in_file, given) && is_certain => {
-            return Err(format!(
-                "the file's prices are in {in_file}, and --currency is {given}: prices are not converted"
-            ));
-        }
-        (Some(given), Some(in_file)) if !money::fits(in_file, given) => {
-            reading.warn(&format!("the file's title mentions {in_file}; its prices are taken as {given}"));
-        }
-        _ => {}
-    }
-    Ok(given.or(in_file))
+/// Whether a table has the columns that only an export has, and those for blocks and directions. Release 0.3 exports them too.
+fn is_export(table: &Table) -> bool {
+    ["exact_prefix", "tariff_increments", "blocked", "direction"]
+        .iter()
+        .all(|role| table.column(role).is_some())
 }
 
 fn is_code(text: &str) -> bool {

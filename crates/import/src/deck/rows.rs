@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 
 use machine::WallTime;
-use trunk::{Rate, SmolStr, UnitPrice};
+use trunk::{Rate, SmolStr};
 
 use super::destinations::{Destinations, Origins};
-use super::status::{self, Status, Statuses};
-use super::{Deck, Entry, EntryKind, increments, titles};
+use super::notes::{self, Notes};
+use super::prices::{Findings, PriceReader};
+use super::status::{self, State, States};
+use super::{Deck, Entry, EntryKind, increments};
 use crate::Result;
 use crate::budget::{Reserve, memory_of_rate};
-use crate::cell::{self, is_blank, shown};
+use crate::cell::{self, is_blank};
 use crate::date::{Dates, Order};
-use crate::money::{self, Prices};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::sheet::Row;
@@ -22,16 +23,14 @@ use crate::table::Table;
 pub(super) struct RowReader<'a> {
     columns: Columns,
     destinations: Destinations,
-    prices: Prices,
+    prices: PriceReader<'a>,
     dates: Dates,
-    statuses: Statuses,
+    states: States,
     /// The first digits of the prefixes so far.
     checked_starts: BTreeSet<SmolStr>,
     /// The last start that was read, with its text: most rows repeat it.
     last_start: (String, Option<WallTime>),
     increments: Option<[u32; 2]>,
-    /// The currency that headings and cells have named.
-    currency: Option<String>,
     /// The number of rates, and an eighth of that of their origins.
     size: usize,
     reserve: Reserve<'a>,
@@ -41,10 +40,10 @@ pub(super) struct RowReader<'a> {
 }
 
 struct Columns {
-    /// Per minute, setup, intrastate and indeterminate, each with whether it is in cents.
-    prices: [(Option<usize>, bool); 4],
     /// The pair, the first, the further ones, and the tariff's.
     increments: [Option<usize>; 4],
+    /// Whether time after the first increment is charged by the second unless a row says otherwise, as in A2Billing.
+    continues_by_the_second: bool,
     /// The start's date and time, and the end.
     dates: [Option<usize>; 3],
     /// Whether the end is the first moment without the rate, as in a resource file.
@@ -52,82 +51,76 @@ struct Columns {
     destination: Option<usize>,
     /// The country, if the destination's column only describes a part of it.
     country: Option<usize>,
-    statuses: Vec<usize>,
-    comments: Vec<usize>,
-    blocked: Option<usize>,
     /// In an export, whether a block is from a deck.
     imported_block: Option<usize>,
     direction: Option<usize>,
-    currency: Option<usize>,
     /// Columns whose values have no effect, each with its warning.
     unsupported: Vec<(usize, String)>,
-    /// The number of headings of a CSV file.
-    width: Option<usize>,
 }
 
 impl<'a> RowReader<'a> {
     pub(super) fn new(
         table: &Table,
         options: &RateOptions,
-        reading: &mut Reading,
+        destinations: Destinations,
+        prices: PriceReader<'a>,
         reserve: Reserve<'a>,
     ) -> Result<RowReader<'a>> {
         let columns = Columns::of(table);
-        let cells =
-            |columns: Vec<Option<usize>>| columns.into_iter().flatten().flat_map(|at| table.values(at));
-        let decimals = [("point", '.'), ("comma", ','), (".", '.'), (",", ',')];
-        let decimal = options::word("--decimal", options.decimal.as_deref(), &decimals)?;
         let orders = [("dmy", Order::DayFirst), ("mdy", Order::MonthFirst)];
         let order = options::word("--date-order", options.date_order.as_deref(), &orders)?;
-        let dates = Dates::new(order, options.time_zone.as_deref(), cells(columns.dates.to_vec()))?;
-        if let (Some(at), None) = (columns.dates[0], &options.time_zone) {
-            titles::check_zone(table.titles().iter().map(String::as_str).chain([table.heading(at)]))?;
-        }
-        let effective = match (&options.effective, columns.dates[0]) {
-            (Some(given), _) => dates.start(given).map_err(|why| format!("--effective: {why}"))?,
-            (None, Some(_)) => None,
-            (None, None) => titles::effective(&table.titles(), &dates)?.inspect(|at| {
-                let at = crate::export::time(*at);
-                reading.warn(&format!(
-                    "the rates take effect at {at}, as the title says; --effective changes that"
-                ));
-            }),
-        };
+        let date_cells = columns.dates.into_iter().flatten().flat_map(|at| table.values(at));
         let increments = increments::pair(options.increments.as_deref().unwrap_or_default());
-        let mut reader = RowReader {
-            destinations: Destinations::new(table, options)?,
-            prices: Prices::new(decimal, cells(columns.prices.map(|(at, _)| at).to_vec())),
-            dates,
-            statuses: Statuses::default(),
+        Ok(RowReader {
+            destinations,
+            prices,
+            dates: Dates::new(order, options.time_zone.as_deref(), date_cells)?,
+            states: States::new(table),
             checked_starts: BTreeSet::new(),
             last_start: (String::new(), None),
             increments: increments.map_err(|why| format!("--increments: {why}"))?,
-            currency: None,
             size: 0,
             reserve,
             room: Ok(()),
-            deck: Deck { effective, is_export: is_export(table), ..Deck::default() },
+            deck: Deck { is_export: super::is_export(table), ..Deck::default() },
             columns,
-        };
-        for (at, _) in reader.columns.prices {
-            reader.note_currency(money::currency(table.heading(at)))?;
+        })
+    }
+
+    /// Decides when the rows without a date begin.
+    pub(super) fn find_start(
+        &mut self,
+        table: &Table,
+        options: &RateOptions,
+        notes: &Notes,
+        now: WallTime,
+        reading: &mut Reading,
+    ) -> Result<()> {
+        let date_column = self.columns.dates[0];
+        if let (Some(at), None) = (date_column, &options.time_zone) {
+            notes::check_zone(notes.titles().chain([table.heading(at)]))?;
         }
-        Ok(reader)
+        if let Some(given) = &options.effective {
+            self.deck.effective = self.dates.start(given).map_err(|why| format!("--effective: {why}"))?;
+        } else if date_column.is_none() {
+            self.deck.effective = notes.effective(&self.dates)?;
+            match self.deck.effective.map(crate::export::time) {
+                Some(at) => reading.warn(&format!(
+                    "the rates take effect at {at}, as the title says; --effective changes that"
+                )),
+                None => notes.check_start(&self.dates, now)?,
+            }
+        }
+        Ok(())
     }
 
-    /// The test of whether a row has a prefix or a price.
-    pub(super) fn data_test(&self) -> impl Fn(Row<'_>) -> bool + use<> {
-        let (keys, price) = (self.destinations.columns(), self.columns.prices[0].0);
-        move |row| keys.iter().any(|at| cell::is_numeric(row.get(*at))) || money::is_price(row.get(price))
-    }
-
-    /// The deck, and the currency that its table names.
-    pub(super) fn finish(self) -> Result<(Deck, Option<String>)> {
+    /// The deck, and what its table says about its prices.
+    pub(super) fn finish(self) -> Result<(Deck, Findings)> {
         self.room?;
-        Ok((self.deck, self.currency))
+        Ok((self.deck, self.prices.finish()))
     }
 
-    pub(super) fn read(&mut self, row: Row<'_>, reading: &mut Reading) -> Result<()> {
+    pub(super) fn read(&mut self, row: Row<'a>, reading: &mut Reading) -> Result<()> {
         if self.room.is_err() {
             return Ok(());
         }
@@ -152,7 +145,7 @@ impl<'a> RowReader<'a> {
         self.room.is_ok()
     }
 
-    fn add(&mut self, row: Row<'_>, prefixes: &[SmolStr], reading: &mut Reading) -> Result<()> {
+    fn add(&mut self, row: Row<'a>, prefixes: &[SmolStr], reading: &mut Reading) -> Result<()> {
         let (rate, kind) = self.rate(row, reading)?;
         let directions = status::directions(row.get(self.columns.direction))?;
         if rate.blocked && directions == [true] {
@@ -191,59 +184,48 @@ impl<'a> RowReader<'a> {
             }
         }
         let is_set = |text: &str| cell::truth(text) != Ok(false) && text.parse::<f64>() != Ok(0.0);
-        self.columns
-            .unsupported
-            .iter()
-            .filter(|(at, _)| is_set(row.get(*at)))
-            .for_each(|(_, it)| reading.warn(it));
+        for (at, warning) in &self.columns.unsupported {
+            if is_set(row.get(*at)) {
+                reading.warn(warning);
+            }
+        }
         Ok(())
     }
 
     /// The rate of a row, without its prefix, direction and origins.
-    fn rate(&mut self, row: Row<'_>, reading: &mut Reading) -> Result<(Rate, EntryKind)> {
-        let status = self.status(row, reading)?;
-        let price = row.get(self.columns.prices[0].0);
-        let has_price = status == Status::Priced || money::is_price(price);
-        let per_minute = if has_price { self.price(row, 0, reading)? } else { None };
-        if per_minute.is_none() && status == Status::Priced {
+    fn rate(&mut self, row: Row<'a>, reading: &mut Reading) -> Result<(Rate, EntryKind)> {
+        let state = self.states.of(row, reading)?;
+        if state == State::Disabled {
+            return Ok((Rate::default(), EntryKind::Removal { has_price: false }));
+        }
+        let mut prices = self.prices.read(row, state == State::Priced, reading)?;
+        if prices.per_minute.is_none() && state == State::Priced {
             return Err("the price is missing: write 0 if calls are free, or `blocked`".to_owned());
         }
-        let named = row.get(self.columns.currency);
-        if !is_blank(named) {
-            let code = money::currency(named).map_or_else(|| named.to_ascii_uppercase(), str::to_owned);
-            if code != "$" && !super::is_code(&code) {
-                return Err(format!("{} is no currency, such as EUR", shown(named)));
-            }
-            self.note_currency(Some(&code))?;
+        let increments = self.increments(row)?;
+        if state != State::Blocked {
+            prices.join_steps(increments, reading)?;
         }
-        let [pair, first, next, _] = self.columns.increments.map(|at| row.get(at));
-        let increments = match (is_blank(pair), is_blank(first)) {
-            (false, true) => increments::pair(pair)?,
-            (false, false) if is_blank(next) && cell::is_digits(pair) => {
-                increments::of_two(first, pair, None)?
-            }
-            _ => increments::of_two(first, next, self.increments)?,
-        };
         let (effective_from, effective_until) = self.period(row)?;
         let mut rate = Rate {
-            per_minute: per_minute.unwrap_or(UnitPrice(0)),
-            setup: self.price(row, 1, reading)?.unwrap_or(UnitPrice(0)),
-            intrastate: self.price(row, 2, reading)?,
-            indeterminate: self.price(row, 3, reading)?,
+            per_minute: prices.per_minute.unwrap_or_default(),
+            setup: prices.setup,
+            intrastate: prices.intrastate,
+            indeterminate: prices.indeterminate,
             destination: self.name(row),
-            increments: increments.or(self.increments),
-            blocked: status == Status::Blocked,
+            increments,
+            blocked: state == State::Blocked,
             imported: match self.columns.imported_block {
                 Some(at) => cell::truth(row.get(at))?,
-                None => status == Status::Blocked,
+                None => state == State::Blocked,
             },
             effective_from,
             effective_until,
             ..Rate::default()
         };
-        if status == Status::Removed {
+        if state == State::Removed {
             rate.effective_from = rate.effective_until.take().or(effective_from);
-            return Ok((rate, EntryKind::Removal { has_price }));
+            return Ok((rate, EntryKind::Removal { has_price: prices.per_minute.is_some() }));
         }
         if effective_from.zip(effective_until).is_some_and(|(from, until)| until <= from) {
             return Err("the rate ends before it begins".to_owned());
@@ -251,50 +233,20 @@ impl<'a> RowReader<'a> {
         Ok((rate, EntryKind::Rate))
     }
 
-    fn status(&mut self, row: Row<'_>, reading: &mut Reading) -> Result<Status> {
-        if cell::truth(row.get(self.columns.blocked)).or_else(|why| {
-            (self.statuses.of(row.get(self.columns.blocked)) == Status::Blocked).then_some(true).ok_or(why)
-        })? {
-            return Ok(Status::Blocked);
+    fn increments(&self, row: Row<'_>) -> Result<Option<[u32; 2]>> {
+        let [pair, first, next, _] = self.columns.increments.map(|at| row.get(at));
+        let mut default = self.increments;
+        if self.columns.continues_by_the_second && increments::seconds(first)?.is_some() {
+            default = default.or(Some([1, 1]));
         }
-        let price = self.columns.prices[0].0;
-        for at in self.columns.statuses.iter().chain(&self.columns.comments).chain(&price) {
-            match self.statuses.of(row.get(*at)) {
-                Status::Unknown if self.columns.statuses.contains(at) => {
-                    reading.warn(&format!(
-                        "the status {} is unknown: such rows are taken as priced",
-                        shown(row.get(*at))
-                    ));
-                }
-                Status::Priced | Status::Unknown => {}
-                decisive => return Ok(decisive),
+        let own = match (is_blank(pair), is_blank(first)) {
+            (false, true) => increments::pair(pair)?,
+            (false, false) if is_blank(next) && cell::is_digits(pair) => {
+                increments::of_two(first, pair, None)?
             }
-        }
-        Ok(Status::Priced)
-    }
-
-    /// `which` is an index of [`Columns::prices`].
-    fn price(&mut self, row: Row<'_>, which: usize, reading: &mut Reading) -> Result<Option<UnitPrice>> {
-        let (at, in_cents) = self.columns.prices[which];
-        let text = row.get(at);
-        if is_blank(text)
-            || (which > 0 && !cell::is_numeric(text) && self.status(row, reading)? != Status::Priced)
-        {
-            return Ok(None);
-        }
-        let is_split = |width| row.width() > width && cell::is_digits(text);
-        let behind = row.get(at.map(|at| at + 1));
-        if self.columns.width.is_some_and(is_split) && behind.len() > 2 && cell::is_digits(behind) {
-            return Err(format!(
-                "the row has more cells than the header: put the price `{text},{behind}` in quotes"
-            ));
-        }
-        let amount = self.prices.read(text, in_cents)?;
-        if amount.is_rounded {
-            reading.warn("prices with more than nine decimals are rounded");
-        }
-        self.note_currency(amount.currency)?;
-        Ok(Some(amount.price))
+            _ => increments::of_two(first, next, default)?,
+        };
+        Ok(own.or(self.increments))
     }
 
     fn period(&mut self, row: Row<'_>) -> Result<(Option<WallTime>, Option<WallTime>)> {
@@ -319,59 +271,31 @@ impl<'a> RowReader<'a> {
         let name = cell::one_line(joined.as_deref().unwrap_or(name));
         name[..name.floor_char_boundary(NAME_BYTES_MAX)].trim().into()
     }
-
-    fn note_currency(&mut self, named: Option<&str>) -> Result<()> {
-        match (named, self.currency.as_deref()) {
-            (None, _) => {}
-            (Some(named), Some(known)) if money::fits(named, known) => {}
-            (Some(named), Some(known)) if !money::fits(known, named) => {
-                return Err(format!("this price is in {named}, and those before it are in {known}"));
-            }
-            (Some(named), _) => self.currency = Some(named.to_owned()),
-        }
-        Ok(())
-    }
 }
 
 impl Columns {
     fn of(table: &Table) -> Columns {
         let words = |at: Option<usize>| cell::words(table.heading(at));
-        let price = |role: &str| {
-            let at = table.column(role);
-            (at, table.heading(at).contains('¢') || words(at).iter().any(|word| money::is_cents(word)))
-        };
         let destination = table.column("destination");
         let is_whole_name = words(destination).concat().starts_with("dest");
         let free = table.all("free_seconds").map(|at| (at, "free seconds are charged like all others"));
         let exact = table.unused().into_iter().filter(|at| words(Some(*at)).concat() == "exactmatch");
         let unsupported = free.chain(exact.map(|at| (at, "exact numbers are taken as prefixes")));
         Columns {
-            prices: ["per_minute", "setup", "intrastate", "indeterminate"].map(price),
+            continues_by_the_second: words(table.column("first_increment")).concat().ends_with("initblock"),
             increments: ["increments", "first_increment", "next_increment", "tariff_increments"]
                 .map(|it| table.column(it)),
             dates: ["effective_from", "effective_time", "effective_until"].map(|role| table.column(role)),
             has_exclusive_end: table.heading(table.column("effective_until")) == "effective_until",
             destination,
             country: table.column("country").filter(|_| !is_whole_name),
-            statuses: table.all("status").collect(),
-            comments: table.all("comment").collect(),
-            blocked: table.column("blocked"),
             imported_block: table.column("imported_block"),
             direction: table.column("direction"),
-            currency: table.column("currency"),
             unsupported: unsupported
                 .map(|(at, what)| (at, format!("{}: {what}", table.describe(at))))
                 .collect(),
-            width: table.csv_width(),
         }
     }
-}
-
-/// Whether a table has the columns that only an export has, and those for blocks and directions. Release 0.3 exports them too.
-fn is_export(table: &Table) -> bool {
-    ["exact_prefix", "tariff_increments", "blocked", "direction"]
-        .iter()
-        .all(|role| table.column(role).is_some())
 }
 
 const SIZE_MAX: usize = 2_000_000;

@@ -4,7 +4,11 @@ use std::collections::BTreeMap;
 
 use crate::Result;
 use crate::cell::{self, is_in, shown};
+use crate::reading::Reading;
+use crate::sheet::Row;
+use crate::table::{Table, letter};
 
+/// What a text says about a rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Status {
     /// New, dearer, cheaper or unchanged: the price says it all.
@@ -14,39 +18,177 @@ pub(super) enum Status {
     Unknown,
 }
 
-/// Remembers the status of the texts that a deck repeats in each row.
-#[derive(Debug, Default)]
-pub(super) struct Statuses(BTreeMap<String, Status>);
+/// What a row does with its prefixes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum State {
+    Priced,
+    Blocked,
+    /// They are removed at the row's date.
+    Removed,
+    /// The row is switched off, whatever its dates are.
+    Disabled,
+}
 
-impl Statuses {
-    pub(super) fn of(&mut self, text: &str) -> Status {
-        if text.is_empty() || text.starts_with("0.") {
-            return Status::Priced;
+/// Reads the states of one table's rows.
+#[derive(Debug)]
+pub(super) struct States {
+    blocked: Option<usize>,
+    removed: Option<usize>,
+    enabled: Option<usize>,
+    price: Option<usize>,
+    statuses: Vec<usize>,
+    /// The columns of remarks, other than those that the user has named as such.
+    comments: Vec<usize>,
+    /// The texts that were read: a deck repeats a few in each row.
+    known: BTreeMap<String, Phrase>,
+}
+
+/// How a text uses the words for states.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phrase {
+    /// It says nothing else: `Blocked`, `Code removed`, `Increase`.
+    Whole(Status),
+    /// It begins with a state: `Blocked for fraud`.
+    Leading(Status),
+    /// The state may be that of something else: `Surcharge removed`.
+    Mention,
+}
+
+impl States {
+    pub(super) fn new(table: &Table) -> States {
+        States {
+            blocked: table.column("blocked"),
+            removed: table.column("removed"),
+            enabled: table.column("enabled"),
+            price: table.column("per_minute"),
+            statuses: table.all("status").collect(),
+            comments: table.all("comment").filter(|at| !table.is_given(*at)).collect(),
+            known: BTreeMap::new(),
         }
-        if let Some(known) = self.0.get(text) {
-            return *known;
+    }
+
+    pub(super) fn of(&mut self, row: Row<'_>, reading: &mut Reading) -> Result<State> {
+        let enabled = row.get(self.enabled);
+        if !cell::is_blank(enabled) && !flag(enabled, Status::Priced)? {
+            return Ok(State::Disabled);
         }
-        let status = status(text);
-        if self.0.len() < REMEMBERED_MAX {
-            self.0.insert(text.to_owned(), status);
+        if flag(row.get(self.removed), Status::Removed)? {
+            return Ok(State::Removed);
         }
-        status
+        if flag(row.get(self.blocked), Status::Blocked)? {
+            return Ok(State::Blocked);
+        }
+        for &at in self.statuses.iter().chain(&self.comments).chain(&self.price) {
+            let text = row.get(at);
+            let is_comment = self.comments.contains(&at);
+            let status = match remembered(&mut self.known, text) {
+                Phrase::Whole(status) => status,
+                Phrase::Leading(_) if is_comment => {
+                    return Err(format!(
+                        "the remark {} may be a state: decide with --column status={1} or --column comment={1}",
+                        shown(text),
+                        letter(at)
+                    ));
+                }
+                Phrase::Leading(status) => status,
+                Phrase::Mention if self.statuses.contains(&at) => {
+                    return Err(format!(
+                        "the status {} is unclear: write `blocked` or `deleted`, or take the column as remarks with \
+                         --column comment={}",
+                        shown(text),
+                        letter(at)
+                    ));
+                }
+                Phrase::Mention if is_comment => {
+                    reading.warn(&format!("the remark {} neither blocks nor removes a rate", shown(text)));
+                    Status::Priced
+                }
+                Phrase::Mention => Status::Priced,
+            };
+            match status {
+                Status::Blocked => return Ok(State::Blocked),
+                Status::Removed => return Ok(State::Removed),
+                Status::Unknown if self.statuses.contains(&at) => {
+                    let text = shown(text);
+                    reading.warn(&format!("the status {text} is unknown: such rows are taken as priced"));
+                }
+                Status::Priced | Status::Unknown => {}
+            }
+        }
+        Ok(State::Priced)
     }
 }
 
-fn status(text: &str) -> Status {
-    if !text.contains(char::is_alphabetic) && !matches!(text, "0" | "1") {
-        return Status::Priced;
+/// The status of a text that has no other words.
+pub(super) fn of_whole_text(text: &str) -> Status {
+    // Most cells of other columns are longer names, which need no closer look.
+    if text.len() > WHOLE_BYTES_MAX {
+        return Status::Unknown;
     }
-    let words = cell::words(text);
+    match phrase(text) {
+        Phrase::Whole(status) => status,
+        Phrase::Leading(_) | Phrase::Mention => Status::Unknown,
+    }
+}
+
+/// A cell that says yes or no, or names a status; `meaning` is the one that stands for yes.
+fn flag(text: &str, meaning: Status) -> Result<bool> {
+    cell::truth(text).or_else(|why| match phrase(text) {
+        Phrase::Whole(status) | Phrase::Leading(status) if status == meaning => Ok(true),
+        Phrase::Whole(Status::Blocked) if meaning == Status::Priced => Ok(false),
+        _ => Err(why),
+    })
+}
+
+fn remembered(known: &mut BTreeMap<String, Phrase>, text: &str) -> Phrase {
+    if text.is_empty() || text.starts_with("0.") {
+        return Phrase::Whole(Status::Priced);
+    }
+    if let Some(phrase) = known.get(text) {
+        return *phrase;
+    }
+    let phrase = phrase(text);
+    if known.len() < REMEMBERED_MAX {
+        known.insert(text.to_owned(), phrase);
+    }
+    phrase
+}
+
+fn phrase(text: &str) -> Phrase {
+    if cell::is_blank(text) || (!text.contains(char::is_alphabetic) && !matches!(text, "0" | "1")) {
+        return Phrase::Whole(Status::Priced);
+    }
+    let mut words = cell::words(text);
     let whole = words.concat();
-    let has = |list: &str| words.len() <= 3 && words.iter().any(|word| is_in(list, word));
-    let is_negated = has("not no nicht niet non pas un");
-    match () {
-        () if is_in(BLOCKED_PHRASES, &whole) || (has(BLOCKED) && !is_negated) => Status::Blocked,
-        () if is_in(REMOVED_PHRASES, &whole) || (has(REMOVED) && !is_negated) => Status::Removed,
-        () if has(PRICED) || cell::is_blank(text) => Status::Priced,
-        () => Status::Unknown,
+    if is_in(BLOCKED_PHRASES, &whole) {
+        return Phrase::Whole(Status::Blocked);
+    }
+    if is_in(REMOVED_PHRASES, &whole) {
+        return Phrase::Whole(Status::Removed);
+    }
+    // Letters that some carriers use for blocked and removed.
+    if is_in("b bl x r rm", &whole) {
+        return Phrase::Mention;
+    }
+    let has = |words: &[String], list: &str| words.iter().any(|word| is_in(list, word));
+    if has(&words, NEGATIONS) || !(has(&words, BLOCKED) || has(&words, REMOVED)) {
+        return Phrase::Whole(if has(&words, PRICED) { Status::Priced } else { Status::Unknown });
+    }
+    words.retain(|word| !is_in(FILLERS, word));
+    let Some((first, rest)) = words.split_first() else { return Phrase::Mention };
+    let (status, opposite) = if is_in(BLOCKED, first) {
+        (Status::Blocked, REMOVED)
+    } else if is_in(REMOVED, first) {
+        (Status::Removed, BLOCKED)
+    } else {
+        return Phrase::Mention;
+    };
+    if rest.is_empty() {
+        Phrase::Whole(status)
+    } else if has(rest, opposite) || has(rest, LIFTED) {
+        Phrase::Mention
+    } else {
+        Phrase::Leading(status)
     }
 }
 
@@ -87,3 +229,10 @@ const PRICED: &str = "new increase increased decrease decreased inc dec up down 
     active open ok pending unblocked unblock neu erhohung erhoehung senkung unverandert unveraendert aktiv entsperrt nieuw \
     verhoging verlaging ongewijzigd actief nouveau hausse baisse augmentation diminution inchange actif nuevo aumento subida \
     bajada reduccion cambio cambios igual activo";
+const NEGATIONS: &str = "not no nicht niet non pas un";
+/// Words that leave a state that of the rate itself.
+const FILLERS: &str = "code codes prefix destination rate route breakout number numbers range traffic calls is was will to be \
+    now pending temporarily currently ziel vorwahl gasse bestemming prefixe destino prefijo";
+/// Words that end a state.
+const LIFTED: &str = "lifted ended aufgehoben opgeheven leve levee levantado";
+const WHOLE_BYTES_MAX: usize = 24;

@@ -138,9 +138,9 @@ fn dates_are_read_in_their_usual_forms() {
 }
 
 /// A file, the start of its refusal, the option that decides, and the rates with that option.
-type Ambiguity = (&'static str, &'static str, fn(&mut RateOptions), &'static str);
+pub(super) type Ambiguity = (&'static str, &'static str, fn(&mut RateOptions), &'static str);
 
-fn check_decided(cases: &[Ambiguity]) {
+pub(super) fn check_decided(cases: &[Ambiguity]) {
     for (file, refusal, decide, expected) in cases.iter().copied() {
         assert!(rates(file).starts_with(refusal), "{file}: {}", rates(file));
         let mut options = options();
@@ -183,7 +183,7 @@ fn an_ambiguous_date_price_or_column_is_refused_until_its_option_decides() {
             "+49 2",
         ),
         (
-            "1,US-1,US default rate,0.01\n",
+            "1,201,US default rate,0.01\n",
             "no column has the role prefix",
             |it| it.columns = some("prefix=A,per_minute=4"),
             "+1 0.01",

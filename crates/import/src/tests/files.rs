@@ -91,7 +91,7 @@ fn a_deck_is_the_same_however_it_is_saved() {
 #[test]
 fn the_report_says_which_column_was_taken_for_what() {
     let mut reading = Reading::default();
-    read_deck(GERMAN.as_bytes(), &options(), &mut reading, &|_, _| {}, &|_| Ok(())).unwrap();
+    read_deck(GERMAN.as_bytes(), &options(), new_tariff(), &mut reading, &|_, _| {}, &|_| Ok(())).unwrap();
     let roles: Vec<&str> = reading.columns.iter().filter_map(|it| it.role.as_deref()).collect();
     assert_eq!(
         roles,

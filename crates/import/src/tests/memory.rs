@@ -20,8 +20,9 @@ fn part(name: &str, xml: &str) -> Vec<u8> {
 
 #[test]
 fn whatever_expands_in_a_deck_counts_against_the_budget() {
-    let read =
-        |file: &[u8]| read_deck(file, &options(), &mut Reading::default(), &|_, _| {}, &budget()).err();
+    let read = |file: &[u8]| {
+        read_deck(file, &options(), new_tariff(), &mut Reading::default(), &|_, _| {}, &budget()).err()
+    };
     assert_eq!(read(b"Prefix,Rate\n31000-31099,1"), None);
     let long_format = format!("<numFmt formatCode=\"{}\"/>{}", "0".repeat(20_000), "<xf/>".repeat(100));
     for (what, file) in [

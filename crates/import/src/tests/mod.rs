@@ -1,7 +1,12 @@
 //! Files as carriers and spreadsheets write them. Expected values are read off the files by hand.
 
+mod blocklists;
 mod decks;
+mod doubts;
 mod files;
+mod history;
+mod kept_options;
+mod layouts;
 mod memory;
 mod merging;
 mod numbers;
@@ -10,7 +15,7 @@ use machine::WallTime;
 use trunk::{Rate, Tariff};
 
 use crate::export::time;
-use crate::{RateChanges, RateOptions, Reading, merge, read_deck};
+use crate::{RateChanges, RateOptions, Reading, Target, merge, read_deck};
 
 fn options() -> RateOptions {
     RateOptions { tariff: "t".to_owned(), currency: Some("EUR".to_owned()), ..RateOptions::default() }
@@ -24,6 +29,18 @@ fn at(text: &str) -> WallTime {
     trunk::parse_time(text).expect("a time")
 }
 
+fn new_tariff() -> Target<'static> {
+    Target { tariff: None, now: at(NOW) }
+}
+
+/// How a file is read for a tariff, whether or not it is refused.
+fn reading(old: Option<&Tariff>, file: &str, options: &RateOptions) -> Reading {
+    let mut reading = Reading::default();
+    let target = Target { tariff: old, now: at(NOW) };
+    let _ = read_deck(file.as_bytes(), options, target, &mut reading, &|_, _| {}, &|_| Ok(()));
+    reading
+}
+
 /// The result of an import, or its first problem.
 fn import(
     old: Option<&Tariff>,
@@ -32,7 +49,14 @@ fn import(
     now: &str,
 ) -> Result<(Tariff, RateChanges), String> {
     let mut reading = Reading::default();
-    let deck = read_deck(file, options, &mut reading, &|_, _| {}, &|_| Ok(()))?;
+    let deck = read_deck(
+        file,
+        options,
+        Target { tariff: old, now: at(now) },
+        &mut reading,
+        &|_, _| {},
+        &|_| Ok(()),
+    )?;
     match reading.problems.into_iter().next().filter(|_| !options.skip_bad_rows) {
         Some(problem) => Err(problem),
         None => merge(old, &deck, options, at(now)),

@@ -94,3 +94,42 @@ fn a_bad_row_is_refused_with_its_line() {
         assert!(said.starts_with(&format!("+31205550101 oven; line 3: {refusal}")), "{row}: {said}");
     }
 }
+
+#[test]
+fn a_country_may_be_a_name_and_decides_about_ten_digits() {
+    let file = "TN,Country\n3235550142,USA\n6465550143,United States\n020 555 0101,The Netherlands\n";
+    assert_eq!(read(file, None), "+13235550142; +16465550143; +31205550101");
+    assert!(
+        read("TN,Country\n3235550142,Freedonia\n", None)
+            .starts_with("line 2: the country `Freedonia` is unknown")
+    );
+    assert!(
+        read("TN,Country\n6465550143,Iceland\n", None)
+            .starts_with("line 2: `6465550143` is no number of `Iceland`")
+    );
+    assert_eq!(read("TN,Country\n31205550101,Freedonia\n", None), "+31205550101");
+}
+
+#[test]
+fn a_list_of_north_american_numbers_without_a_country_is_refused() {
+    let file = "TN\n3235550142\n6465550143\n";
+    let known = (&["e164"][..], &resources());
+    let outcome = read_numbers(
+        file.as_bytes(),
+        &NumberOptions::default(),
+        known,
+        &mut Reading::default(),
+        &|_, _| {},
+        &|_| Ok(()),
+    );
+    assert!(outcome.unwrap_err().contains("decide with --country US"));
+    assert_eq!(read(file, Some("US")), "+13235550142; +16465550143");
+}
+
+#[test]
+fn a_quantity_makes_a_range_of_a_first_number() {
+    let file = "First number,Quantity\n+31205550109,3\n+31205550120,1\n+31205550130-31,5\n";
+    let expected = "+31205550109 +31205550110 +31205550111; +31205550120; \
+                    line 4: the row has 2 numbers, and its quantity is 5";
+    assert_eq!(read(file, None), expected);
+}

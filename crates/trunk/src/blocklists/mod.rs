@@ -1,6 +1,5 @@
 //! Block lists of callers and destinations, for the whole cluster and for each tenant.
 
-mod file;
 mod pattern;
 
 use std::borrow::Cow;
@@ -18,7 +17,6 @@ use crate::reject::Reject;
 use crate::resources::Resources;
 use crate::words::words;
 
-pub use file::read_blocklist;
 pub use pattern::Pattern;
 
 /// All block lists. Clones share their memory, and a change costs the logarithm of a list's length.

@@ -1,16 +1,16 @@
-//! Block lists: their entries, their files, and the legs that they stop.
+//! Block lists: their entries, and the legs that they stop.
 
 use std::sync::Arc;
 
 use crate::fixture::{Set, gateway, name, number, spec, tenant, trunk};
-use crate::{Kind, ListChange, ListId, ListKind, Number, Party, Pattern, Resources, Trunk, read_blocklist};
+use crate::{Kind, ListChange, ListId, ListKind, Number, Party, Pattern, Resources, Trunk};
 
 fn list(tenant: Option<&str>) -> ListId {
     ListId { tenant: tenant.map(name), kind: ListKind::Destinations }
 }
 
 fn blocked(all: &mut Resources, tenant: Option<&str>, entries: &str) {
-    let add = read_blocklist(&entries.replace(' ', "\n"), None).expect("entries");
+    let add = entries.split(' ').map(|entry| Pattern::parse(entry, None).expect("an entry")).collect();
     all.blocklists.change(&ListChange { list: list(tenant), add, remove: Vec::new() });
 }
 
@@ -72,28 +72,4 @@ fn entries_are_listed_in_the_order_of_their_digits() {
     assert_eq!(page("", None), "+31* +310000000 +31612345678 +31612345678* +32* +4930123* +999999999999999*");
     assert_eq!(page("+31", Some("+310000000")), "+31612345678 +31612345678*");
     assert_eq!(page("+31", Some("+49*")), "");
-}
-
-#[test]
-fn files_are_read_as_people_save_them_or_refused_by_line() {
-    let read = |text: &str, code| read_blocklist(text, code).map_or_else(|errors| errors.join("\n"), texts);
-    let saved = "\u{feff}Number;Why\r\n# spam\r\n\"+31 (0)6 1234-5678\";\"calls, at night\"\r\n;\r\n00882*\r\n'+882*\r\n";
-    assert_eq!(read(saved, None), "+31612345678 +882*");
-    assert_eq!(read("06-12345678\n0900*\n+4930123456", Some("+31")), "+31612345678 +31900* +4930123456");
-    assert_eq!(read("(206) 555-0100\n1-206-555-0101", Some("+1")), "+12065550100 +12065550101");
-    assert_eq!(read("0612345678", Some("+39")), "+390612345678");
-    assert_eq!(read("31612345678", Some("+")), "+31612345678");
-    for (row, cause) in [
-        ("3.12056E+10", "a spreadsheet has cut digits"),
-        ("3,12056E+10", "a spreadsheet has cut digits"),
-        ("2065550100", "--country-code"),
-        ("+882", "end a prefix with *"),
-        ("+*", "is no number or prefix"),
-        ("anonymous", "is no number or prefix"),
-        ("+1234567890123456", "more than 15 digits"),
-        ("+31612345678,+31612345679", "a second entry"),
-    ] {
-        let said = read(&format!("+882*\n\n{row}"), None);
-        assert!(said.starts_with("line 3: ") && said.contains(cause), "{said}");
-    }
 }

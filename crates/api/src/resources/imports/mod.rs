@@ -1,5 +1,6 @@
 //! Imports of rate decks and number lists. The body is the file; it is read off the thread that serves requests.
 
+pub(crate) mod history;
 pub(crate) mod numbers;
 mod progress;
 pub(crate) mod rates;
@@ -47,4 +48,4 @@ impl IntoResponse for Refusal {
 }
 
 /// An import always takes the turn of a large request: a small archive may hold a large file.
-const LARGE: usize = usize::MAX;
+pub(super) const LARGE: usize = usize::MAX;

@@ -8,9 +8,11 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Json, Response};
 use cluster::Refused;
-use import::{RateChanges, RateOptions, Reading};
+use import::{RateChanges, RateOptions, Reading, Target};
+use machine::WallTime;
 use node::NodeHandle;
 use serde::Serialize;
+use trunk::declare::Declared as _;
 use trunk::{Change, Name, Resource, Tariff};
 use utoipa::ToSchema;
 
@@ -59,7 +61,8 @@ async fn run(
 ) -> Result<RateImport, Refusal> {
     let turn = upload.turn_up_to(LARGE).await;
     let stored = node.cluster().read(|state| state.resources().tariffs.get(options.tariff.as_str()).cloned());
-    let (mut deck, reading) = read(&turn, stored, options.clone(), body, progress.clone()).await?;
+    let (mut deck, reading) =
+        read(&turn, stored, node.wall(), options.clone(), body, progress.clone()).await?;
     node.cluster().version_agreed().await;
     if !node.cluster().read(|state| state.version().marks_imported_blocks()) {
         deck.unmark_blocks();
@@ -75,7 +78,15 @@ async fn run(
         let seen = (!is_same).then_some(resources.version);
         let (deck, given, now) = (deck.clone(), options.clone(), node.wall());
         let merged = turn.run(move |_| import::merge(old.as_deref(), &deck, &given, now)).await?;
-        let (tariff, summary) = merged.map_err(|why| Refusal::Content(why, Box::new(reading.clone())))?;
+        let (mut tariff, mut summary) =
+            merged.map_err(|why| Refusal::Content(why, Box::new(reading.clone())))?;
+        let version = node.cluster().read(|state| state.apply_version());
+        if tariff.key_newer_than(version).as_deref() == Some("imports") {
+            tariff.imports = None;
+            summary
+                .warnings
+                .push("options and former rates are not kept until every node is upgraded".to_owned());
+        }
         let set = vec![Resource::Tariff(tariff)];
         let outcome = if options.dry_run {
             let node = node.clone();
@@ -103,6 +114,7 @@ async fn run(
 async fn read(
     turn: &Arc<Turn>,
     stored: Option<Arc<Tariff>>,
+    now: WallTime,
     options: Arc<RateOptions>,
     body: Bytes,
     progress: Progress,
@@ -112,7 +124,9 @@ async fn read(
         let mut reading = Reading::default();
         let (report, reserve) = (|done, total| progress.rows(done, total), |bytes| turn.reserve(bytes));
         let room = reserve(stored.as_deref().map_or(0, import::memory_to_copy));
-        match room.and_then(|()| import::read_deck(&body, &options, &mut reading, &report, &reserve)) {
+        let target = Target { tariff: stored.as_deref(), now };
+        match room.and_then(|()| import::read_deck(&body, &options, target, &mut reading, &report, &reserve))
+        {
             Ok(deck) => Refusal::of_bad_rows(&reading, options.skip_bad_rows).map(|()| (deck, reading)),
             Err(why) => Err(Refusal::Content(why, Box::new(reading))),
         }

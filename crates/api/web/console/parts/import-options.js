@@ -24,6 +24,7 @@ export const IMPORTS = {
       { key: "unblock", label: "Hand-made blocks", choices: [["", "are kept"], ["true", "are lifted"]] },
     ],
     more: [
+      { key: "unit", label: "Unit", choices: orDetected(["whole", "Whole units a minute"], ["cents", "Cents a minute"], ["per-second", "Whole units a second"]) },
       { key: "date_order", label: "Date order", choices: orDetected(["dmy", "Day first"], ["mdy", "Month first"]) },
       { key: "decimal", label: "Decimal", choices: orDetected("point", "comma") },
       { key: "time_zone", label: "Time zone", placeholder: "UTC" },
@@ -33,6 +34,7 @@ export const IMPORTS = {
       { key: "origin_groups", label: "Origin group", placeholder: "EEA=30 31 32,UK=44" },
       { key: "duplicates", label: "Duplicates", choices: [["", "Refuse"], "first", "last", "highest", "lowest"] },
       ...LAYOUT,
+      { key: "forget_options", label: "Forget options", type: "checkbox", help: "Those of the tariff's last import." },
     ],
     counts: ["new", "dearer", "cheaper", "blocked", "changed", "removed", "unchanged", "kept"],
   },

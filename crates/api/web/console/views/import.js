@@ -66,7 +66,8 @@ export default function view(page) {
     };
     const rows = table("Columns", reading.columns, [["Column", (it) => `${it.column} ${it.heading}`, "text"], ["Taken as", role], ["Examples", (it) => it.examples.join(" · "), "text"]]);
     const sheets = reading.sheets.length > 1 ? `, sheet ${reading.sheet ?? "none"} of ${reading.sheets.join(", ")}` : "";
-    fill(columns, card("Columns", [el("p", { class: "quiet" }, prose(`${reading.format}${sheets}; ${figure(reading.rows)} rows.`)), rows]));
+    const summary = el("p", { class: "quiet" }, prose(`${reading.format}${sheets}; ${figure(reading.rows)} rows.`));
+    fill(columns, card("Columns", [summary, rows, assumptions(reading)]));
   }
 
   /** @param {FileList | null | undefined} files */
@@ -91,11 +92,27 @@ export default function view(page) {
 }
 
 /**
+ * What a deck's prices are taken to be, and why.
+ * @param {Api.Reading} reading
+ */
+function assumptions({ assumptions: all = [] }) {
+  if (all.length === 0) return null;
+  return table("Assumptions", all, [
+    ["Assumed", (row) => label(row.subject)],
+    ["As", (row) => withLabels(row.value), "text"],
+    ["Source", (row) => prose(withLabels(row.source)), "text"],
+  ]);
+}
+
+/**
  * The API names the options of the command; this names the fields of the page.
  * @param {string} text
  */
 const withLabels = (text) =>
-  text.replace(/ with --column \S+, by its heading or its letter/, " below “Taken as”").replace(/--([a-z-]+)/g, (_, key) => `“${label(key.replaceAll("-", "_"))}”`);
+  text
+    .replace(/ with --column \S+, by its heading or its letter/, " below “Taken as”")
+    .replace(/with --column [a-z_]+=[A-Z]+(?:(?:,| or) (?:--column )?[a-z_]+=[A-Z]+)*/, "below “Taken as”")
+    .replace(/--([a-z-]+)/g, (_, key) => `“${label(key.replaceAll("-", "_"))}”`);
 
 /** @type {(what: string, file: File, query: Query, signal: AbortSignal, show: (progress: Child) => void) => Promise<Api.Imported>} */
 async function upload(what, file, query, signal, show) {

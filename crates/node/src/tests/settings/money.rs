@@ -170,6 +170,7 @@ fn deck_rates() -> Table {
             let deck = import::read_deck(
                 b"Prefix,Rate\n31,1",
                 &options,
+                import::Target { tariff: None, now: machine::WallTime(0) },
                 &mut Default::default(),
                 &|_, _| {},
                 &|_| Ok(()),

@@ -1,0 +1,151 @@
+//! The currency, the unit and the increments that a deck is read with, and where each comes from.
+
+use super::notes::{NotedCurrency, Notes};
+use super::prices::Findings;
+use super::{Deck, Target, is_code};
+use crate::cell::shown;
+use crate::options::RateOptions;
+use crate::reading::Reading;
+use crate::table::Table;
+use crate::{Result, money};
+
+/// What is known about a deck beside its rows.
+pub(super) struct Assumptions<'a> {
+    pub(super) table: &'a Table,
+    pub(super) notes: &'a Notes,
+    /// The options of this import.
+    pub(super) given: &'a RateOptions,
+    /// The same with those that the tariff has kept.
+    pub(super) options: &'a RateOptions,
+    pub(super) target: Target<'a>,
+}
+
+impl Assumptions<'_> {
+    /// The currency that is expected before the rows are read.
+    pub(super) fn likely_currency(&self) -> Option<String> {
+        let table = self.table;
+        let in_column = table.column("currency").and_then(|at| money::currency(table.values(at).next()?));
+        let in_file = money::currency(table.heading(table.column("per_minute")))
+            .or(in_column)
+            .or_else(|| Some(self.notes.currency()?.code));
+        let given = self.options.currency.as_deref().map(str::to_ascii_uppercase);
+        given.or_else(|| in_file.or(self.tariffs_currency()).map(str::to_owned))
+    }
+
+    /// Decides the deck's currency, and returns the one that its rates will have.
+    pub(super) fn currency(
+        &self,
+        deck: &mut Deck,
+        findings: &Findings,
+        reading: &mut Reading,
+    ) -> Result<Option<String>> {
+        let given = self.options.currency.as_deref().map(str::to_ascii_uppercase);
+        if let Some(given) = given.as_deref().filter(|code| !is_code(code)) {
+            return Err(format!("--currency {} is no code of ISO 4217, such as EUR", shown(given)));
+        }
+        let noted = self.notes.currency();
+        let of_note = |noted: NotedCurrency| (noted.code.to_owned(), format!("line {}", noted.line));
+        let in_file = match (&findings.currency, noted) {
+            (Some((sign, _)), Some(noted)) if sign != noted.code && money::fits(sign, noted.code) => {
+                Some(of_note(noted))
+            }
+            (named, noted) => named.clone().or(noted.map(of_note)),
+        };
+        if let (Some(given), Some((in_file, _))) = (&given, &in_file)
+            && !money::fits(in_file, given)
+        {
+            if findings.currency.is_some() || noted.is_some_and(|noted| noted.is_stated) {
+                return Err(format!(
+                    "the file's prices are in {in_file}, and --currency is {given}: prices are not converted"
+                ));
+            }
+            reading.warn(&format!("the file's title mentions {in_file}; its prices are taken as {given}"));
+        }
+        let decided = given.map(|code| (code, "--currency".to_owned())).or(in_file);
+        deck.currency = decided.as_ref().map(|(code, _)| code.clone());
+        let (code, source) = match (decided, self.tariffs_currency()) {
+            (Some((code, source)), _) if code != "$" => (code, source),
+            (decided, Some(code)) if decided.as_ref().is_none_or(|(sign, _)| money::fits(sign, code)) => {
+                (code.to_owned(), "the tariff".to_owned())
+            }
+            _ => return Ok(None),
+        };
+        reading.assume("currency", &code, &source);
+        Ok(Some(code))
+    }
+
+    pub(super) fn unit(&self, findings: &Findings, reading: &mut Reading) {
+        let amount = if findings.has_cents { "cents" } else { "whole units" };
+        let period = if self.table.column("unit").is_some() && findings.has_other_periods {
+            "for the time or call in each row"
+        } else if findings.has_other_periods {
+            "a second"
+        } else {
+            "a minute"
+        };
+        let source = match &findings.unit_source {
+            Some(source) => source,
+            None if self.given.unit.is_some() => "--unit",
+            None if self.options.unit.is_some() => "--unit of the tariff's last import",
+            None => "the default; --unit changes it",
+        };
+        reading.assume("unit", &format!("{amount} {period}"), source);
+    }
+
+    /// Reports the increments. Stops if some rates get the tariff's, and a note names others.
+    pub(super) fn increments(&self, deck: &Deck, reading: &mut Reading) -> Result<()> {
+        let roles = ["increments", "first_increment", "next_increment"];
+        let columns = roles.iter().filter_map(|role| self.table.column(role));
+        let columns: Vec<String> = columns.map(|at| self.table.describe(at)).collect();
+        let rates = deck.entries.iter().filter(|entry| !entry.is_removal() && !entry.rate.blocked);
+        let mut values: Vec<[u32; 2]> = Vec::new();
+        let mut has_rates_without = false;
+        for entry in rates {
+            match entry.rate.increments {
+                Some(pair) if values.len() <= LISTED_MAX && !values.contains(&pair) => values.push(pair),
+                Some(_) => {}
+                None => has_rates_without = true,
+            }
+        }
+        if !values.is_empty() {
+            let mut listed: Vec<String> = values.iter().take(LISTED_MAX).map(|pair| text(*pair)).collect();
+            if values.len() > LISTED_MAX {
+                listed.push("…".to_owned());
+            }
+            let mut sources = columns;
+            if self.given.increments.is_some() {
+                sources.push("--increments".to_owned());
+            } else if self.options.increments.is_some() {
+                sources.push("--increments of the tariff's last import".to_owned());
+            }
+            reading.assume("increments", &listed.join(", "), &sources.join(", "));
+        }
+        if !has_rates_without {
+            return Ok(());
+        }
+        let (pair, source) = match (deck.increments, self.target.tariff) {
+            (Some(pair), _) => (pair, "the column tariff_increments"),
+            (None, Some(tariff)) => (tariff.increments, "the tariff"),
+            (None, None) => ([1, 1], "the default; --increments changes it"),
+        };
+        let rows = if values.is_empty() { "" } else { " in rows without any" };
+        reading.assume("increments", &format!("{}{rows}", text(pair)), source);
+        match self.notes.about_increments_other_than(pair) {
+            Some(note) if self.options.increments.is_none() => Err(format!(
+                "{note}, and rows without their own would get {}: decide with --increments",
+                text(pair)
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn tariffs_currency(&self) -> Option<&str> {
+        self.target.tariff.map(|tariff| tariff.currency.as_str()).filter(|code| !code.is_empty())
+    }
+}
+
+fn text([first, next]: [u32; 2]) -> String {
+    format!("{first}/{next}")
+}
+
+const LISTED_MAX: usize = 5;

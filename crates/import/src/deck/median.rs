@@ -1,0 +1,94 @@
+//! The check of a deck's unit by its median price, against the tariff's present rates or else the usual prices.
+
+use trunk::{NationalPlan, Rate, UnitPrice};
+
+use super::{Deck, Target};
+use crate::Result;
+use crate::cell::is_in;
+use crate::merge::predecessor;
+
+/// Stops if the median price of a minute is [`FACTOR`] times higher or lower than expected.
+pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<()> {
+    let is_charged = |rate: &Rate| !rate.blocked && rate.per_minute.0 > 0;
+    let rates = deck.entries.iter().filter(|entry| !entry.is_removal()).map(|entry| &entry.rate);
+    let rates = rates.filter(|rate| is_charged(rate));
+
+    let (mut new_prices, mut old_prices) = (Vec::new(), Vec::new());
+    if let Some(tariff) = target.tariff.filter(|tariff| tariff.currency == currency) {
+        for rate in rates.clone() {
+            if let Some(old) = predecessor(&tariff.rates, rate, target.now).filter(|old| is_charged(old)) {
+                new_prices.push(rate.per_minute.0);
+                old_prices.push(old.per_minute.0);
+            }
+        }
+    }
+    if let (Some(new), Some(old)) = (median(new_prices), median(old_prices)) {
+        if new / FACTOR < old && old / FACTOR < new {
+            return Ok(());
+        }
+        return Err(stop(
+            new,
+            currency,
+            &format!("that of the same prefixes in the tariff is {}", UnitPrice(old)),
+        ));
+    }
+
+    let Some(scale) = units_in_a_euro(currency) else { return Ok(()) };
+    let ordinary = rates.filter(|rate| !rate.incoming && is_ordinary(&rate.prefix));
+    let count = ordinary.clone().count();
+    let sample = ordinary.clone().step_by(count / SAMPLE_RATES + 1);
+    let american = sample.clone().filter(|rate| is_us_or_canada(&rate.prefix)).count();
+    let is_american = count >= AMERICAN_RATES_MIN && american * 10 >= sample.count() * 9;
+    let [low, high] = if is_american { USUAL_AMERICAN } else { USUAL }.map(|price| price * scale);
+    match median(ordinary.map(|rate| rate.per_minute.0).collect()) {
+        Some(new) if count > 1 && (new > high * FACTOR || new < low / FACTOR) => {
+            Err(stop(new, currency, &format!("{} to {} is usual", UnitPrice(low), UnitPrice(high))))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn stop(median: u64, currency: &str, expected: &str) -> String {
+    format!(
+        "the median price of a minute would be {} {currency}, and {expected}: decide with --unit cents, --unit per-second, \
+         or --unit whole if it is right",
+        UnitPrice(median)
+    )
+}
+
+/// The lower median.
+fn median(mut prices: Vec<u64>) -> Option<u64> {
+    let middle = prices.len().checked_sub(1)? / 2;
+    Some(*prices.select_nth_unstable(middle).1)
+}
+
+/// Whether a prefix is international, and not that of a satellite or another network without a country.
+fn is_ordinary(prefix: &str) -> bool {
+    prefix.starts_with('+')
+        && !["+87", "+881", "+882", "+883", "+979"].iter().any(|code| prefix.starts_with(code))
+}
+
+fn is_us_or_canada(prefix: &str) -> bool {
+    NationalPlan::of_number(prefix).is_some_and(|plan| is_in("US CA", plan.country))
+}
+
+/// The order of magnitude of a currency. `None` if it is not listed: then no price is unusual.
+fn units_in_a_euro(currency: &str) -> Option<u64> {
+    const SCALES: [(u64, &str); 6] = [
+        (1, "EUR USD GBP CHF"),
+        (2, "CAD AUD NZD SGD BGN"),
+        (5, "PLN RON BRL ILS AED SAR MYR"),
+        (10, "SEK NOK DKK CNY HKD"),
+        (25, "CZK ZAR MXN THB"),
+        (150, "INR RUB JPY KES HUF"),
+    ];
+    SCALES.iter().find(|(_, codes)| is_in(codes, currency)).map(|(scale, _)| *scale)
+}
+
+const FACTOR: u64 = 20;
+/// The usual medians in billionths of a euro: from a deck of fixed lines to one of all countries.
+const USUAL: [u64; 2] = [4_000_000, 100_000_000];
+/// The same for NPA-NXX decks.
+const USUAL_AMERICAN: [u64; 2] = [1_000_000, 10_000_000];
+const SAMPLE_RATES: usize = 200;
+const AMERICAN_RATES_MIN: usize = 10;

@@ -1,0 +1,235 @@
+//! The prices of a row, in whole units of the currency for a minute.
+
+use trunk::UnitPrice;
+
+use super::unit::{self, PRICE_ROLES, Period, Units};
+use crate::Result;
+use crate::cell::{self, is_blank, shown};
+use crate::money::{self, Prices};
+use crate::options::{self, RateOptions};
+use crate::reading::Reading;
+use crate::sheet::Row;
+use crate::table::Table;
+
+/// Reads the prices of one table.
+pub(super) struct PriceReader<'a> {
+    table: &'a Table,
+    /// The column of each of [`PRICE_ROLES`].
+    columns: [Option<usize>; 5],
+    currency_column: Option<usize>,
+    unit_column: Option<usize>,
+    /// The number of headings of a CSV file.
+    width: Option<usize>,
+    prices: Prices,
+    units: Units,
+    /// The cells of currency and unit in the row before, and what they say: most rows repeat them.
+    last_unit: Option<((&'a str, &'a str), RowUnit)>,
+    findings: Findings,
+}
+
+/// What the headings and cells of a table say about its prices.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// An ISO code or `$`, and where it stands.
+    pub(super) currency: Option<(String, String)>,
+    /// Whether some prices of a minute are in hundredths.
+    pub(super) has_cents: bool,
+    /// Whether some are for another time than a minute, or for a call.
+    pub(super) has_other_periods: bool,
+    /// What has decided that; `None` if nothing has, or the option.
+    pub(super) unit_source: Option<String>,
+}
+
+/// The prices of one row.
+#[derive(Debug, Default)]
+pub(super) struct RowPrices {
+    pub(super) per_minute: Option<UnitPrice>,
+    pub(super) setup: UnitPrice,
+    pub(super) intrastate: Option<UnitPrice>,
+    pub(super) indeterminate: Option<UnitPrice>,
+    /// The price of a minute after the first increment.
+    pub(super) next_per_minute: Option<UnitPrice>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct RowUnit {
+    is_in_cents: bool,
+    period: Period,
+}
+
+impl<'a> PriceReader<'a> {
+    pub(super) fn new(table: &'a Table, options: &RateOptions, units: Units) -> Result<PriceReader<'a>> {
+        let columns = PRICE_ROLES.map(|role| table.column(role));
+        let decimals = [("point", '.'), ("comma", ','), (".", '.'), (",", ',')];
+        let decimal = options::word("--decimal", options.decimal.as_deref(), &decimals)?;
+        let mut reader = PriceReader {
+            table,
+            columns,
+            currency_column: table.column("currency"),
+            unit_column: table.column("unit"),
+            width: table.csv_width(),
+            prices: Prices::new(decimal, columns.into_iter().flatten().flat_map(|at| table.values(at))),
+            findings: Findings { unit_source: units.source.clone(), ..Findings::default() },
+            units,
+            last_unit: None,
+        };
+        for at in columns.into_iter().flatten() {
+            reader.note_currency(money::currency(table.heading(at)), at)?;
+        }
+        Ok(reader)
+    }
+
+    pub(super) fn finish(self) -> Findings {
+        self.findings
+    }
+
+    /// `is_priced`: the row is neither blocked nor removed. Otherwise its cells may have words in place of prices.
+    pub(super) fn read(&mut self, row: Row<'a>, is_priced: bool, reading: &mut Reading) -> Result<RowPrices> {
+        let unit = self.unit(row)?;
+        let mut read = [None; 5];
+        for (price, column) in read.iter_mut().zip(self.columns) {
+            let text = row.get(column);
+            if let Some(at) = column
+                && !is_blank(text)
+                && (is_priced || money::is_price(text))
+            {
+                *price = Some(self.price(row, at, unit.is_in_cents, reading)?);
+            }
+        }
+        let [per_minute, setup, intrastate, indeterminate, next_per_minute] = read;
+        let setup = setup.unwrap_or_default();
+        self.findings.has_other_periods |= unit.period != Period::MINUTE;
+        let Period::Seconds(seconds) = unit.period else {
+            if intrastate.or(indeterminate).or(next_per_minute).is_some() {
+                return Err("a price of a call can't depend on the jurisdiction or the duration".to_owned());
+            }
+            let setup = UnitPrice(setup.0.saturating_add(per_minute.unwrap_or_default().0));
+            return Ok(RowPrices {
+                per_minute: per_minute.and(Some(UnitPrice(0))),
+                setup,
+                ..RowPrices::default()
+            });
+        };
+        let for_a_minute =
+            |price: Option<UnitPrice>| price.map(|price| scaled(price, 60, seconds)).transpose();
+        Ok(RowPrices {
+            per_minute: for_a_minute(per_minute)?,
+            setup,
+            intrastate: for_a_minute(intrastate)?,
+            indeterminate: for_a_minute(indeterminate)?,
+            next_per_minute: for_a_minute(next_per_minute)?,
+        })
+    }
+
+    /// The unit by the row's own cells of currency and unit.
+    fn unit(&mut self, row: Row<'a>) -> Result<RowUnit> {
+        let cells = (row.get(self.currency_column), row.get(self.unit_column));
+        if let Some((last_cells, unit)) = self.last_unit
+            && last_cells == cells
+        {
+            return Ok(unit);
+        }
+        let mut unit = RowUnit { is_in_cents: false, period: self.units.period };
+        if let Some(at) = self.currency_column
+            && !is_blank(cells.0)
+        {
+            unit.is_in_cents = money::names_hundredths(cells.0);
+            let code = money::currency(cells.0).map_or_else(|| cells.0.to_ascii_uppercase(), str::to_owned);
+            if code == "$" || (super::is_code(&code) && code != "CTS") {
+                self.note_currency(Some(&code), at)?;
+            } else if !unit.is_in_cents {
+                return Err(format!("{} is no currency, such as EUR", shown(cells.0)));
+            }
+            if unit.is_in_cents {
+                self.findings.unit_source = Some(self.table.describe(at));
+            }
+        }
+        if let Some(at) = self.unit_column
+            && !is_blank(cells.1)
+        {
+            let is_for_a_minute = unit::names_minutes(self.table.heading(self.columns[0]));
+            unit.period = unit::period(cells.1, at, is_for_a_minute)?;
+            unit.is_in_cents |= money::names_hundredths(cells.1);
+            self.note_currency(money::currency(cells.1), at)?;
+            self.findings.unit_source = Some(self.table.describe(at));
+        }
+        self.last_unit = Some((cells, unit));
+        Ok(unit)
+    }
+
+    fn price(
+        &mut self,
+        row: Row<'_>,
+        at: usize,
+        row_is_in_cents: bool,
+        reading: &mut Reading,
+    ) -> Result<UnitPrice> {
+        let (text, behind) = (row.get(at), row.get(at + 1));
+        let is_split = self.width.is_some_and(|width| row.width() > width) && cell::is_digits(text);
+        if is_split && behind.len() > 2 && cell::is_digits(behind) {
+            return Err(format!(
+                "the row has more cells than the header: put the price `{text},{behind}` in quotes"
+            ));
+        }
+        let is_in_cents = row_is_in_cents || self.units.is_in_cents(at);
+        let amount = self.prices.read(text, is_in_cents)?;
+        if amount.is_rounded {
+            reading.warn("prices with more than nine decimals are rounded");
+        }
+        if Some(at) == self.columns[0] {
+            self.findings.has_cents |= is_in_cents || amount.names_cents;
+            if amount.names_cents && self.findings.unit_source.is_none() {
+                self.findings.unit_source = Some(self.table.describe(at));
+            }
+        }
+        self.note_currency(amount.currency, at)?;
+        Ok(amount.price)
+    }
+
+    fn note_currency(&mut self, named: Option<&str>, column: usize) -> Result<()> {
+        let Some(named) = named else { return Ok(()) };
+        match &self.findings.currency {
+            Some((known, _)) if money::fits(named, known) => {}
+            Some((known, _)) if !money::fits(known, named) => {
+                return Err(format!("this price is in {named}, and those before it are in {known}"));
+            }
+            _ => self.findings.currency = Some((named.to_owned(), self.table.describe(column))),
+        }
+        Ok(())
+    }
+}
+
+impl RowPrices {
+    /// Makes one price of those for the first and the further increments. Every answered call pays the first increment
+    /// whole, so the difference in its price becomes a part of the setup charge.
+    pub(super) fn join_steps(&mut self, increments: Option<[u32; 2]>, reading: &mut Reading) -> Result<()> {
+        let (Some(first), Some(next)) = (self.per_minute, self.next_per_minute) else { return Ok(()) };
+        if first == next {
+            return Ok(());
+        }
+        let Some([seconds, _]) = increments else {
+            return Err(
+                "the first increment has its own price, and no length: give it with --increments".to_owned()
+            );
+        };
+        let with_first = self.setup.0.saturating_add(scaled(first, seconds, 60)?.0);
+        let setup = with_first.checked_sub(scaled(next, seconds, 60)?.0);
+        let (Some(setup), None) = (setup, self.intrastate.or(self.indeterminate)) else {
+            return Err(format!(
+                "a tariff can't have {first} for the first increment and {next} for the others: choose one price with \
+                 --column per_minute=COLUMN, and ignore the other"
+            ));
+        };
+        self.setup = UnitPrice(setup);
+        self.per_minute = Some(next);
+        reading.warn("where the first increment has its own price, the difference is a part of `setup`: calls cost the same");
+        Ok(())
+    }
+}
+
+/// A price times a fraction, rounded half up.
+fn scaled(price: UnitPrice, times: u32, divisor: u32) -> Result<UnitPrice> {
+    let divisor = u128::from(divisor.max(1));
+    let units = (u128::from(price.0) * u128::from(times) + divisor / 2) / divisor;
+    u64::try_from(units).map(UnitPrice).map_err(|_| format!("{price} is too large for a price"))
+}

@@ -1,0 +1,183 @@
+//! The unit of a deck's prices: whole or hundredths of the currency, and for a minute, another time or a call.
+
+use super::notes::Notes;
+use crate::cell::{self, is_in, shown};
+use crate::options::{self, RateOptions};
+use crate::table::{Table, letter};
+use crate::{Result, money};
+
+/// What a price is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Period {
+    Seconds(u32),
+    Call,
+}
+
+impl Period {
+    pub(super) const MINUTE: Period = Period::Seconds(60);
+}
+
+/// The values of the option `unit`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Given {
+    Whole,
+    Cents,
+    PerSecond,
+}
+
+/// The units of a table's prices, as far as its rows do not state their own.
+#[derive(Debug)]
+pub(super) struct Units {
+    /// The columns whose prices are in hundredths.
+    in_cents: Vec<usize>,
+    pub(super) period: Period,
+    /// What has decided the unit of `per_minute`; `None` if nothing has, or the option.
+    pub(super) source: Option<String>,
+}
+
+impl Units {
+    /// `currency` is the one that the prices are expected in.
+    pub(super) fn of(
+        table: &Table,
+        options: &RateOptions,
+        notes: &Notes,
+        currency: Option<&str>,
+    ) -> Result<Units> {
+        let words = [("whole", Given::Whole), ("cents", Given::Cents), ("per-second", Given::PerSecond)];
+        let given = options::word("--unit", options.unit.as_deref(), &words)?;
+        let period = if given == Some(Given::PerSecond) { Period::Seconds(1) } else { Period::MINUTE };
+        let mut units = Units { in_cents: Vec::new(), period, source: None };
+        let Some(main) = table.column("per_minute") else { return Ok(units) };
+        let labelled = if given.is_none() { notes.labelled_cents() } else { None };
+        let prices: Vec<usize> = PRICE_ROLES.iter().filter_map(|role| table.column(role)).collect();
+        let is_in_pence = given.is_none() && currency == Some("GBP") && !is_ov500(table);
+        for &at in &prices {
+            let heading = table.heading(at);
+            let has_own_unit = at != main && money::currency(heading).is_some();
+            let source = if names_cents(heading, currency) || (is_in_pence && names_pence(heading)) {
+                Some(format!("the heading {}", shown(heading)))
+            } else if has_own_unit || (given != Some(Given::Cents) && labelled.is_none()) {
+                continue;
+            } else {
+                labelled.map(|line| format!("line {line}"))
+            };
+            units.in_cents.push(at);
+            if at == main {
+                units.source = source;
+            }
+        }
+        if given.is_none() {
+            units.check(table, notes, main, &prices)?;
+        }
+        Ok(units)
+    }
+
+    /// Stops if something suggests another unit than the one that would be used.
+    fn check(&self, table: &Table, notes: &Notes, main: usize, prices: &[usize]) -> Result<()> {
+        let heading = table.heading(main);
+        let words = cell::words(heading);
+        let has_unit_column = table.column("unit").is_some();
+        if words.iter().any(|word| is_in(SECOND, word)) && !has_unit_column {
+            return Err(format!("{} may have prices of a second: {PER_SECOND}", table.describe(main)));
+        }
+        if !names_minutes(heading)
+            && !has_unit_column
+            && let Some(note) = notes.about_seconds()
+        {
+            return Err(format!("{note} says that prices are for a second: {PER_SECOND}"));
+        }
+        let is_plain = |at: usize| {
+            let is_charged =
+                |text: &str| cell::is_numeric(text) && text.contains(|c| ('1'..='9').contains(&c));
+            let has_unit = |text: &str| money::currency(text).is_some();
+            !self.is_in_cents(at)
+                && !has_unit(table.heading(at))
+                && table.values(at).any(|text| is_charged(text) && !has_unit(text))
+        };
+        if self.is_in_cents(main) {
+            return match prices.iter().find(|at| is_plain(**at)) {
+                Some(at) => Err(format!("{} may be in cents like the price: {CENTS}", table.describe(*at))),
+                None => Ok(()),
+            };
+        }
+        let names_cents =
+            |role: &str| table.column(role).is_some_and(|at| table.values(at).any(money::names_hundredths));
+        match notes.about_cents() {
+            Some(note) if !names_cents("currency") && !names_cents("unit") && !names_cents("per_minute") => {
+                Err(format!("{note} mentions cents: {CENTS}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn is_in_cents(&self, column: usize) -> bool {
+        self.in_cents.contains(&column)
+    }
+}
+
+/// The period in a cell of the column `unit`, such as `per call`, `ct/min` or `60s`.
+///
+/// `is_for_a_minute`: the price's heading says so.
+pub(super) fn period(text: &str, column: usize, is_for_a_minute: bool) -> Result<Period> {
+    let mut words = cell::words(text);
+    let is_per = |word: &String| is_in("per pro par por", word);
+    let has_per = text.contains('/') || words.iter().any(is_per);
+    words.retain(|word| !is_per(word) && !money::is_cents(word) && money::any_currency_word(word).is_none());
+    let rest = words.concat();
+    let name = rest.trim_start_matches(|c: char| c.is_ascii_digit());
+    let count = rest.strip_suffix(name).and_then(|digits| digits.parse::<u16>().ok()).map(u32::from);
+    let period = match (count, name) {
+        (Some(0), _) => None,
+        (None | Some(60), "") => Some(Period::MINUTE),
+        (count, name) if is_in(MINUTE, name) || name == "m" => Some(Period::Seconds(60 * count.unwrap_or(1))),
+        (None, name) if is_in("call anruf verbindung gesprek appel llamada", name) => Some(Period::Call),
+        // `Seconds` alone may be the unit of the increments.
+        (count, name) if (is_in(SECOND, name) || name == "s") && (count.is_some() || has_per) => {
+            Some(Period::Seconds(count.unwrap_or(1)))
+                .filter(|period| !is_for_a_minute || *period == Period::MINUTE)
+        }
+        _ => None,
+    };
+    period.ok_or_else(|| {
+        format!(
+            "{} is no unit of this price, such as `per minute`, `60s` or `per call`: --column ignore={} leaves the \
+             column out",
+            shown(text),
+            letter(column)
+        )
+    })
+}
+
+/// Whether a heading says that its prices are for a minute.
+pub(super) fn names_minutes(heading: &str) -> bool {
+    cell::words(heading).iter().any(|word| is_in(MINUTE, word))
+}
+
+/// `Rate C` is the third of some rates, and `Rp` is also the rupiah.
+fn names_cents(heading: &str, currency: Option<&str>) -> bool {
+    let lower = heading.to_lowercase();
+    let is_cents = |word: &String| match word.as_str() {
+        "c" => ["(c", "[c", "c/", "c)", "in c"].iter().any(|form| lower.contains(form)),
+        "rp" => currency != Some("IDR"),
+        "ppm" => false,
+        word => money::is_cents(word),
+    };
+    heading.contains('¢') || cell::words(heading).iter().any(is_cents)
+}
+
+/// In British decks, pence per minute and pence per call.
+fn names_pence(heading: &str) -> bool {
+    cell::words(heading).iter().any(|word| word == "ppm" || word == "ppc")
+}
+
+/// OV500 has `ppm` for the price per minute, in any currency.
+fn is_ov500(table: &Table) -> bool {
+    table.heading(table.column("next_increment")).eq_ignore_ascii_case("resolution")
+}
+
+pub(super) const PRICE_ROLES: [&str; 5] =
+    ["per_minute", "setup", "intrastate", "indeterminate", "next_per_minute"];
+pub(super) const SECOND: &str = "sec secs second seconds sek sekunde sekunden seconde secondes segundo";
+const MINUTE: &str = "min mins minute minutes minuten minuut minuto";
+const CENTS: &str = "decide with --unit cents or --unit whole";
+const PER_SECOND: &str = "decide with --unit per-second or --unit whole";

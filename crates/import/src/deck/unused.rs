@@ -1,0 +1,225 @@
+//! Columns without a role. The import stops at one that may change what a call costs, or whether it is allowed.
+
+use std::collections::BTreeSet;
+
+use super::increments;
+use super::status::{self, Status};
+use crate::cell::{self, is_in};
+use crate::options::RateOptions;
+use crate::reading::Reading;
+use crate::table::{Table, letter};
+use crate::{Result, date, money};
+
+/// Checks all unused columns, and names the first that needs a decision.
+pub(super) fn check(table: &Table, options: &RateOptions, reading: &mut Reading) -> Result<()> {
+    // A cell beyond a CSV file's header makes its row bad.
+    let width = table.csv_width().unwrap_or(usize::MAX);
+    for at in table.unused().into_iter().filter(|at| *at < width) {
+        let column = Column::new(table, at);
+        if column.values.is_empty() {
+            continue;
+        }
+        if let Some((what, roles)) = column.doubt(options, reading) {
+            let letter = letter(at);
+            let choices: Vec<String> = roles.iter().map(|role| format!("{role}={letter}")).collect();
+            let choices = match choices.as_slice() {
+                [] => format!(", which a tariff can't have: leave it out with --column ignore={letter}"),
+                _ => format!(": say what they are with --column {} or ignore={letter}", choices.join(", ")),
+            };
+            return Err(format!("{} {what}{choices}", table.describe(at)));
+        }
+    }
+    for at in table.all("status").filter(|at| !table.is_given(*at)) {
+        let column = Column::new(table, at);
+        if !column.has_word("change changes") && column.has_both_flags() {
+            let (name, letter) = (table.describe(at), letter(at));
+            return Err(format!(
+                "{name} has flags: say what they are with --column enabled={letter}, blocked={letter} or ignore={letter}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+struct Column<'a> {
+    table: &'a Table,
+    at: usize,
+    /// Those of its heading.
+    words: Vec<String>,
+    /// Its first different values, from the rows that are no notes.
+    values: BTreeSet<&'a str>,
+    has_empty_cells: bool,
+}
+
+/// What a column may hold, and the roles that would use it.
+type Doubt = (&'static str, &'static [&'static str]);
+
+impl<'a> Column<'a> {
+    fn new(table: &'a Table, at: usize) -> Column<'a> {
+        let mut values = BTreeSet::new();
+        let mut has_empty_cells = false;
+        for row in table.body().filter(|row| row.cells().any(cell::is_numeric)) {
+            let text = row.get(at);
+            if cell::is_blank(text) {
+                has_empty_cells = true;
+            } else if values.insert(text) && values.len() == VALUES_MAX {
+                break;
+            }
+        }
+        Column { table, at, words: cell::words(table.heading(at)), values, has_empty_cells }
+    }
+
+    fn doubt(&self, options: &RateOptions, reading: &mut Reading) -> Option<Doubt> {
+        let table = self.table;
+        if table.mostly(self.at, date::is_date) {
+            let has_start = table.column("effective_from").is_some() || options.effective.is_some();
+            let may_be_end = table.column("effective_until").is_none() && self.has_word(ENDS);
+            let is_doubtful = (!has_start || may_be_end) && !self.has_word("created modified old previous");
+            return is_doubtful.then_some(("has dates", &["effective_from", "effective_until"]));
+        }
+        let has_decimals = self.distinct_values().any(money::has_decimals);
+        let is_label = self.has_word(LABELS) && !has_decimals;
+        if self.has_word(WITHOUT_EFFECT) || ((is_label || self.has_word("last")) && !self.has_word(FEES)) {
+            return None;
+        }
+        // Yeti can derive a customer's price from the carrier's.
+        if self.words.concat() == "ratepolicyname" && self.distinct_values().any(|text| text != "Fixed") {
+            return Some(("may hold rules for prices", &[]));
+        }
+        if self.may_hold_origins() {
+            return Some(("may hold the callers that a price is for", &["origins"]));
+        }
+        if self.may_hold_time_bands() {
+            return Some(("may hold times of day or days of the week", &[]));
+        }
+        if self.distinct_values().any(|text| is_in("percall persecond", &cell::words(text).concat())) {
+            return Some(("may hold the units of the prices", &["unit"]));
+        }
+        if self.may_hold_increments(options) {
+            return Some(("may hold increments", &["first_increment", "next_increment", "increments"]));
+        }
+        if self.may_hold_prices() {
+            // The user has chosen among several prices of a minute.
+            let is_chosen = table.column("per_minute").is_some_and(|at| table.is_given(at));
+            let is_alternative = self.words.concat() == "buyrate" || self.words.concat() == "rateinitial";
+            if (is_chosen && !self.has_word(FEES)) || is_alternative {
+                reading.warn(&format!("{} looks like a price, and is not used", table.describe(self.at)));
+                return None;
+            }
+            return Some(("may hold prices", &["per_minute", "setup", "intrastate", "indeterminate"]));
+        }
+        if self.may_hold_states() {
+            return Some(("may hold states", &["status", "blocked", "enabled", "removed"]));
+        }
+        None
+    }
+
+    fn may_hold_origins(&self) -> bool {
+        self.table.column("origins").is_none()
+            && self.has_word("origin origins origination originating anumber")
+            && self.distinct_values().nth(1).is_some()
+    }
+
+    fn may_hold_time_bands(&self) -> bool {
+        let heading = self.words.concat();
+        // A2Billing counts the minutes of a week from 0 to 10079.
+        let is_always = |text: &str| {
+            is_in("0 10079 0000 000000 2359 235959 2400 all any always flat", &cell::words(text).concat())
+        };
+        let is_band = |text: &str| is_in("peak offpeak weekend", &cell::words(text).concat());
+        let is_about_times = is_in("timeband timing timeofday schedulername starttime endtime", &heading);
+        (is_about_times && !self.distinct_values().all(is_always)) || self.distinct_values().any(is_band)
+    }
+
+    fn may_hold_increments(&self, options: &RateOptions) -> bool {
+        let has_role = |role: &str| self.table.column(role).is_some();
+        let has_pairs = |at: usize| !self.table.mostly(at, cell::is_digits);
+        let are_known = self.table.column("increments").is_some_and(has_pairs)
+            || (has_role("first_increment") && has_role("next_increment"))
+            || options.increments.is_some();
+        if are_known || self.has_word("rate price cost fee charge") && !self.has_word(INCREMENTS) {
+            return false;
+        }
+        let is_zero = |text: &str| increments::pair(text) == Ok(None);
+        let mut values = self.distinct_values().filter(|text| !is_zero(text)).peekable();
+        if values.peek().is_none() {
+            return false;
+        }
+        if self.has_word(INCREMENTS) {
+            return values.all(|text| increments::pair(text).is_ok());
+        }
+        // A column of ones alone is more often a flag.
+        let are_usual = |text: &str| text.split(['/', '+', '-', ':']).all(increments::is_usual);
+        values.clone().all(are_usual) && values.any(|text| increments::seconds(text) != Ok(Some(1)))
+    }
+
+    fn may_hold_prices(&self) -> bool {
+        let is_charged = |text: &str| money::is_price(text) && text.contains(|c| ('1'..='9').contains(&c));
+        if !self.distinct_values().any(is_charged) || self.repeats_the_price() {
+            return false;
+        }
+        if self.has_word("multiplier factor") {
+            return self.distinct_values().any(|text| text.parse::<f64>() != Ok(1.0));
+        }
+        let has_decimals =
+            self.distinct_values().any(|text| money::is_price(text) && money::has_decimals(text));
+        if has_decimals {
+            return !self.distinct_values().any(|text| text.ends_with('%')) || self.has_word(FEES);
+        }
+        (self.has_word(PRICES) || self.has_word(FEES)) && !self.has_word(INCREMENTS)
+    }
+
+    fn repeats_the_price(&self) -> bool {
+        let price = self.table.column("per_minute");
+        let mut rows = self.table.body().filter(|row| money::is_price(row.get(self.at)));
+        !self.has_word(FEES) && rows.all(|row| row.get(self.at) == row.get(price))
+    }
+
+    fn may_hold_states(&self) -> bool {
+        let is_state = |text: &str| matches!(status::of_whole_text(text), Status::Blocked | Status::Removed);
+        if self.distinct_values().any(is_state) {
+            return true;
+        }
+        let has = |flag: bool| self.distinct_values().any(|text| cell::truth(text) == Ok(flag));
+        (self.has_word(NEGATIVE_STATES) && has(true))
+            || (self.has_word(POSITIVE_STATES) && has(false))
+            || (!self.has_word(KINDS_OF_NUMBERS) && self.has_both_flags())
+    }
+
+    /// Whether it has yes in some rows, no in others, and nothing else.
+    fn has_both_flags(&self) -> bool {
+        let has = |flag: bool| self.distinct_values().any(|text| cell::truth(text) == Ok(flag));
+        self.distinct_values().all(|text| cell::truth(text).is_ok())
+            && has(true)
+            && (has(false) || self.has_empty_cells)
+    }
+
+    fn distinct_values(&self) -> impl Iterator<Item = &'a str> + Clone {
+        self.values.iter().copied()
+    }
+
+    fn has_word(&self, list: &str) -> bool {
+        self.words.iter().any(|word| is_in(list, word))
+    }
+}
+
+const VALUES_MAX: usize = 500;
+/// Words in the headings of identifiers, routing data, statistics, former prices and a platform's own costs.
+const WITHOUT_EFFECT: &str = "id uuid lata ocn mcc mnc mccmnc version priority precedence weight strip prepend lcr asr acd \
+    pdd limit capacity length locked exclusive hit package old previous prev prior current alt alter bisher oud oude \
+    vorig ancien anterior change difference diff delta variance internal pvt buyrateinitblock buyrateincrement";
+/// Words in the headings of columns that number or group the rows, unless they have decimals.
+const LABELS: &str = "nr no iso tier zone group";
+const ENDS: &str = "end ends until till expires expiry expiration stop bis";
+const PRICES: &str =
+    "rate rates price prices cost charge preis tarief prijs prix tarif precio tarifa rateinitial buyrate";
+/// Words for what is charged beside the price of a minute.
+const FEES: &str = "fee fees surcharge surcharges setup connect connection conn call attempt minimum minimal max addition \
+    multiplier factor margin disconnectcharge gebuhr zuschlag toeslag frais recargo";
+const INCREMENTS: &str = "increment increments incr inc interval intervals billing pulse rounding duration dur sec secs \
+    seconds step steps takt initblock billingblock";
+const NEGATIVE_STATES: &str =
+    "blocked block barred bar disabled inactive deleted closed reject rejected suspended reverse";
+const POSITIVE_STATES: &str = "allowed available open active enabled offered";
+const KINDS_OF_NUMBERS: &str = "wireless wireline landline line mobile fixed geographic premium tollfree special cli ani fax \
+    sms eu eea new";

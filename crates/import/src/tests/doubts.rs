@@ -1,0 +1,198 @@
+//! What an import assumes, and where it stops because a price could be wrong.
+
+use super::decks::check_decided;
+use super::*;
+
+fn assumptions(old: Option<&Tariff>, file: &str, options: &RateOptions) -> Vec<String> {
+    let all = reading(old, file, options).assumptions;
+    all.iter().map(|one| format!("{}: {} ({})", one.subject, one.value, one.source)).collect()
+}
+
+#[test]
+fn unit_currency_and_increments_are_reported_with_their_sources() {
+    let unaided = RateOptions { currency: None, ..options() };
+    assert_eq!(
+        assumptions(None, "Currency: CHF\nPrefix,Rate (ct/min),Billing\n41,2,60/1\n49,3,\n", &unaided),
+        [
+            "unit: cents a minute (the heading `Rate (ct/min)`)",
+            "currency: CHF (line 1)",
+            "increments: 60/1 (column C (Billing))",
+            "increments: 1/1 in rows without any (the default; --increments changes it)",
+        ]
+    );
+    let old = Tariff { currency: "USD".to_owned(), increments: [6, 6], ..Tariff::default() };
+    assert_eq!(
+        assumptions(Some(&old), "Prefix,Rate\n1,$0.01\n", &unaided),
+        [
+            "unit: whole units a minute (the default; --unit changes it)",
+            "currency: USD (the tariff)",
+            "increments: 6/6 (the tariff)",
+        ]
+    );
+}
+
+#[test]
+fn a_remark_that_only_mentions_a_state_decides_nothing() {
+    let file =
+        "Code,Rate,Comment\n447,0.2,Surcharge removed\n53,0.7,Block removed\n49,0.01,Invalid CLI blocked\n";
+    assert_eq!(rates(file), "+447 0.2; +53 0.7; +49 0.01");
+    assert_eq!(reading(None, file, &options()).warnings.len(), 3);
+    assert_eq!(
+        rates("Code,Rate,Comment\n53,0.7,Code blocked\n49,0.01,Not blocked\n"),
+        "+53 blocked; +49 0.01"
+    );
+    check_decided(&[
+        (
+            "Code,Rate,Comment\n53,0.7,Blocked for fraud\n",
+            "line 2: the remark `Blocked for fraud` may be a state: decide with --column status=C",
+            |options| options.columns = some("status=C"),
+            "+53 blocked",
+        ),
+        (
+            "Code,Rate,Status\n53,0.7,Surcharge removed\n",
+            "line 2: the status `Surcharge removed` is unclear",
+            |options| options.columns = some("comment=C"),
+            "+53 0.7",
+        ),
+    ]);
+}
+
+#[test]
+fn a_note_that_contradicts_the_table_stops_the_import() {
+    check_decided(&[
+        (
+            "Alle Preise in Euro-Cent pro Minute\nVorwahl;Preis\n49;0,9\n",
+            "line 1, `Alle Preise in Euro-Cent pro Minute`, mentions cents: decide with --unit cents",
+            |options| options.unit = some("cents"),
+            "+49 0.009",
+        ),
+        (
+            "Prefix,Rate\n49,0.001\nPrices are per second\n",
+            "line 3, `Prices are per second`, says that prices are for a second",
+            |options| options.unit = some("per-second"),
+            "+49 0.06",
+        ),
+        (
+            "Prefix,Rate\n49,0.01\nValid from 1 February 2027\n",
+            "line 3, `Valid from 1 February 2027`, may say when the rates begin: decide with --effective",
+            |options| options.effective = some("2027-02-01"),
+            "+49 0.01 from 2027-02-01",
+        ),
+        (
+            "Prefix,Rate\n49,0.01\nAll calls are billed 60/60.\n",
+            "line 3 mentions the increments 60/60, and rows without their own would get 1/1",
+            |options| options.increments = some("60/60"),
+            "+49 0.01 60/60",
+        ),
+        (
+            "Currency: TRY\nPrefix,Rate\n90,0.5\n",
+            "the file's prices are in TRY, and --currency is EUR",
+            |options| options.currency = None,
+            "+90 0.5",
+        ),
+        (
+            "Prefix,Rate\n49,0.01\nAll prices in USD\n",
+            "the file's prices are in USD, and --currency is EUR",
+            |options| options.currency = None,
+            "+49 0.01",
+        ),
+    ]);
+    let harmless = "Contact: Ron, Hartford CT\nPrefix,Rate\n49,0.01\nA reminder costs 50 cents\nValid from 1 February 2026\n\
+                    Calls are billed per second (1/1)\n";
+    assert_eq!(rates(harmless), "+49 0.01");
+}
+
+#[test]
+fn an_unused_column_that_may_change_a_price_stops_the_import() {
+    check_decided(&[
+        (
+            "Prefix,Rate,Extra\n49,0.01,0.05\n",
+            "column C (Extra) may hold prices: say what they are with --column per_minute=C, setup=C",
+            |options| options.columns = some("setup=C"),
+            "+49 0.01 setup 0.05",
+        ),
+        (
+            "Prefix,Rate,Takt A,Takt B\n49,0.01,60,1\n",
+            "column D (Takt B) may hold increments",
+            |options| options.columns = some("first_increment=C,next_increment=D"),
+            "+49 0.01 60/1",
+        ),
+        (
+            "Prefix,Rate,Open\n49,0.01,yes\n53,0.7,no\n",
+            "column C (Open) may hold states",
+            |options| options.columns = some("enabled=C"),
+            "+49 0.01",
+        ),
+        (
+            "Prefix,Rate,Status\n49,0.01,0\n53,0.7,1\n",
+            "column C (Status) has flags",
+            |options| options.columns = some("blocked=C"),
+            "+49 0.01; +53 blocked",
+        ),
+        (
+            "Prefix,Rate,Origin Type\n49,0.01,EEA\n49,0.2,Non-EEA\n",
+            "line 2: the origin `EEA` is a name",
+            |options| options.origin_groups = some("EEA=31 32,Non-EEA="),
+            "+49 0.01 for +31,+32; +49 0.2",
+        ),
+        (
+            "Prefix,Rate (ct/min),Setup\n49,1,5\n",
+            "column C (Setup) may be in cents like the price",
+            |options| options.unit = some("cents"),
+            "+49 0.01 setup 0.05",
+        ),
+    ]);
+}
+
+#[test]
+fn further_forms_of_such_columns_stop_it_too() {
+    for (heading, value, expected) in [
+        ("Min charge", "1", "may hold prices"),
+        ("Last mile surcharge", "0.01", "may hold prices"),
+        ("Steps", "60-1", "may hold increments"),
+        ("First", "60.0", "may hold increments"),
+        ("Allowed", "no", "may hold states"),
+        ("Period", "off-peak", "may hold times of day"),
+        ("Billing type", "per call", "may hold the units"),
+        ("Expires on", "2027-01-05", "has dates"),
+        ("Status", "B", "is unclear"),
+    ] {
+        let refusal = rates(format!("Prefix,Rate,Effective,{heading}\n49,0.02,2026-01-01,{value}\n"));
+        assert!(refusal.contains(expected), "{heading}: {refusal}");
+    }
+}
+
+#[test]
+fn an_unused_column_that_changes_no_price_stops_nothing() {
+    let file = "No,Prefix,Rate,Old rate,Change %,LATA,Wireless,Surcharge,Copy,ASR,Carrier\n\
+                1,1201200,0.01,0.02,-50,224,x,0,0.01,0.61,A\n6,1201201,0.02,0.02,0,120,,0.00,0.02,0.5,B\n";
+    assert_eq!(rates(file), "+1201200 0.01; +1201201 0.02");
+}
+
+#[test]
+fn a_median_far_from_the_usual_or_the_old_one_stops_the_import() {
+    check_decided(&[
+        (
+            "Prefix,Rate\n49,0.9\n53,70\n93,18\n",
+            "the median price of a minute would be 18 EUR, and 0.004 to 0.1 is usual: decide with --unit",
+            |options| options.unit = some("cents"),
+            "+49 0.009; +53 0.7; +93 0.18",
+        ),
+        (
+            "Prefix,Rate\n49,0.0001\n31,0.00015\n",
+            "the median price of a minute would be 0.0001 EUR",
+            |options| options.unit = some("whole"),
+            "+49 0.0001; +31 0.00015",
+        ),
+    ]);
+    assert_eq!(rates("Prefix,Rate\n870,6\n8816,7\n"), "+870 6; +8816 7");
+    assert_eq!(
+        rates_with("Prefix,Rate\n49,9\n53,70\n", &RateOptions { currency: some("JPY"), ..options() }),
+        "+49 9; +53 70"
+    );
+
+    let (old, _) = import(None, b"Prefix,Rate\n49,0.01\n31,0.01\n", &options(), NOW).unwrap();
+    let refusal = import(Some(&old), b"Prefix,Rate\n49,0.2\n31,0.2\n", &options(), NOW).unwrap_err();
+    assert!(refusal.contains("0.2 EUR, and that of the same prefixes in the tariff is 0.01"), "{refusal}");
+    assert!(import(Some(&old), b"Prefix,Rate\n49,0.19\n31,0.19\n", &options(), NOW).is_ok());
+}

@@ -1,0 +1,63 @@
+//! The options that stay with a tariff.
+
+use super::*;
+
+const FIRST: &str = "Prefix,Gold,Silver\n030,2,1\n";
+
+fn first_import() -> Tariff {
+    let options = RateOptions {
+        columns: some("per_minute=C"),
+        country_code: some("49"),
+        unit: some("cents"),
+        increments: some("60/1"),
+        ..options()
+    };
+    import(None, FIRST.as_bytes(), &options, NOW).expect("it is imported").0
+}
+
+fn next(old: &Tariff, file: &str, options: &RateOptions) -> String {
+    import(Some(old), file.as_bytes(), options, NOW).map_or_else(|why| why, |(tariff, _)| listed(&tariff))
+}
+
+#[test]
+fn the_next_deck_needs_no_option_also_if_its_columns_have_moved() {
+    let old = first_import();
+    assert_eq!(next(&old, "Prefix,Gold,Silver\n030,4,3\n", &options()), "+4930 0.03 60/1");
+    assert_eq!(next(&old, "Silver,Name,Prefix,Gold\n3,Berlin,030,4\n", &options()), "+4930 0.03 60/1");
+    let used = &reading(Some(&old), FIRST, &options()).assumptions[0];
+    assert_eq!(used.value, "--unit cents --increments 60/1 --country-code 49 --column per_minute=Silver");
+}
+
+#[test]
+fn a_given_option_overrides_a_kept_one() {
+    let gold = RateOptions { columns: some("per_minute=Gold"), increments: some("1/1"), ..options() };
+    assert_eq!(next(&first_import(), FIRST, &gold), "+4930 0.02 1/1");
+}
+
+#[test]
+fn a_file_with_other_headings_is_read_without_them_and_leaves_them() {
+    let (old, other) = (first_import(), "Code,Rate\n4930,0.02\n");
+    assert!(
+        reading(Some(&old), other, &options()).warnings[0]
+            .starts_with("the tariff's last options are not used")
+    );
+    let (new, _) = import(Some(&old), other.as_bytes(), &options(), NOW).unwrap();
+    assert_eq!(listed(&new), "+4930 0.02");
+    assert_eq!(next(&new, FIRST, &options()), "+4930 0.01 60/1");
+    let export: String = crate::tariff_to_csv(&old).collect();
+    assert_eq!(import(Some(&old), export.as_bytes(), &options(), NOW).unwrap().0, old);
+}
+
+#[test]
+fn they_can_be_forgotten() {
+    let forget = RateOptions { forget_options: true, ..options() };
+    assert!(next(&first_import(), FIRST, &forget).starts_with("no column has the role per_minute"));
+    let (new, _) = import(Some(&first_import()), b"Code,Rate\n4930,0.02\n", &forget, NOW).unwrap();
+    assert_eq!(new.deck_options(), None);
+}
+
+#[test]
+fn a_kept_unit_does_not_vouch_for_the_next_deck() {
+    let refusal = next(&first_import(), "Prefix,Gold,Silver\n030,0.02,0.01\n", &options());
+    assert!(refusal.starts_with("the median price of a minute would be 0.0001 EUR"), "{refusal}");
+}
