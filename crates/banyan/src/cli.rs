@@ -248,7 +248,8 @@ pub enum Command {
     /// Rate old call detail records by today's tariffs, and print those that would cost something else
     #[command(
         after_help = "Examples:\n  banyan rate --since 2026-11-01\n  banyan rate --since 2026-11-01 --until 2026-12-01 \
-        --file tariffs-2027.toml -o csv\n\nNothing is changed. A trunk's tariff is the one that it names now."
+        --file tariffs-2027.toml -o csv\n\nNothing is changed. Each call is priced by the tariff that its record names, \
+        with the rates that were in force when it was answered."
     )]
     Rate(RateArgs),
     /// Add money to the balance of a tenant, or take some back
@@ -399,6 +400,9 @@ pub struct RateArgs {
     /// Calls of this tenant
     #[arg(long, value_name = "NAME")]
     pub tenant: Option<String>,
+    /// Price every call by this tariff
+    #[arg(long, value_name = "NAME")]
+    pub tariff: Option<String>,
     /// Resource files whose tariffs count instead of the cluster's of the same names
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub files: Vec<PathBuf>,

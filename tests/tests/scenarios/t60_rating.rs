@@ -49,4 +49,32 @@ fn t60_a_record_says_what_the_call_cost_whichever_node_dies() {
     assert_eq!(differing.len(), 20);
     assert_eq!((&differing[0]["recorded"], &differing[0]["now"]), (&json!("0.11 EUR"), &json!("0.12 EUR")));
     assert!(said.contains("EUR: 2.2 recorded, 2.4 by these tariffs"), "{said}");
+    later_decks_leave_the_past_alone(&trio);
+}
+
+/// The 20 calls have cost 0.11 each.
+fn later_decks_leave_the_past_alone(trio: &Trio) {
+    let node = trio.node(3);
+    let import = |deck: &str, more: &[&str]| {
+        std::fs::write(node.dir().join("deck.csv"), deck).expect("it is written");
+        let output = node.banyan([&["import", "rates", "deck.csv", "--tariff", "nl"], more].concat());
+        assert_eq!(output.status.code(), Some(0), "{output:?}");
+    };
+    import("Prefix,Rate\n31,0.08\n", &[]);
+    import("Prefix,Rate\n32,0.09\n", &[]);
+    let (differing, said) = rated(trio, &[]);
+    assert!(differing.is_empty() && said.contains("EUR: 2.2 recorded, 2.2 by these tariffs"), "{said}");
+
+    std::fs::write(node.dir().join("belgium.toml"), tariff("0.07").replace("+31", "+32"))
+        .expect("it is written");
+    let (differing, said) = rated(trio, &["-f", "belgium.toml"]);
+    assert_eq!(differing[0]["unknown"], "the tariff has no price for it");
+    assert!(
+        said.contains("20 record(s) whose price by these tariffs is unknown, 2.2 EUR recorded"),
+        "{said}"
+    );
+    assert!(!said.contains("0 by these tariffs"), "{said}");
+
+    import("Prefix,Rate\n31,0.1\n", &["--effective", "2020-01-01"]);
+    assert!(rated(trio, &[]).1.contains("EUR: 2.2 recorded, 2 by these tariffs"));
 }

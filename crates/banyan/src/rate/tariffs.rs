@@ -1,0 +1,202 @@
+//! The tariffs by which records are rated again: those of the cluster with their former rates, or those of files.
+
+use std::collections::BTreeMap;
+
+use config::{Notation, Passwords, Source};
+use machine::WallTime;
+use serde_json::Value;
+use trunk::{Direction, Money, Rate, RateHistory, Rated, Resource, Tariff, UnitPrice, Word as _};
+
+use super::{Charge, text_of};
+use crate::cli::RateArgs;
+use crate::client::Client;
+use crate::failure::{Failure, Result};
+use crate::resources::{escape, read};
+
+/// All tariffs, and which of them each trunk names.
+pub(super) struct Tariffs {
+    by_name: BTreeMap<String, Versions>,
+    of_trunks: BTreeMap<String, String>,
+    /// The one that rates every record, by the user's option.
+    chosen: Option<String>,
+}
+
+/// A tariff now and in the past.
+struct Versions {
+    present: Tariff,
+    /// With its former rates too; `None` if it has none.
+    timeline: Option<Tariff>,
+    known_from: Option<WallTime>,
+}
+
+impl Tariffs {
+    pub(super) fn load(client: &Client, args: &RateArgs) -> Result<Tariffs> {
+        let known = client.get("/v1/tariffs?format=toml")?;
+        let text = text_of(&known, "toml").unwrap_or_default().to_owned();
+        let mut stored = BTreeMap::new();
+        for mut tariff in parse(&[Source { path: "the cluster's tariffs".to_owned(), text }], &stored)? {
+            let history = history(client, tariff.name.as_str())?;
+            tariff.imports = Some(Box::new(trunk::Imports { options: None, history }));
+            stored.insert(tariff.name.to_string(), tariff);
+        }
+        let sources = args.files.iter().map(|path| read(path)).collect::<Result<Vec<_>>>()?;
+        for tariff in parse(&sources, &stored)? {
+            stored.insert(tariff.name.to_string(), tariff);
+        }
+        if let Some(name) = args.tariff.as_ref().filter(|name| !stored.contains_key(*name)) {
+            return Err(Failure::Usage(format!("no tariff is called {name}")));
+        }
+        let trunks = client.get("/v1/trunks")?;
+        let tariff_of =
+            |trunk: &Value| Some((text_of(trunk, "name")?.to_owned(), text_of(trunk, "tariff")?.to_owned()));
+        Ok(Tariffs {
+            by_name: stored.into_iter().map(|(name, tariff)| (name, Versions::of(tariff))).collect(),
+            of_trunks: items(&trunks).filter_map(tariff_of).collect(),
+            chosen: args.tariff.clone(),
+        })
+    }
+
+    /// The price of a record's call, by the tariff that the record names. One that names none gets that of its trunk.
+    pub(super) fn charge(&self, record: &Value) -> Charge {
+        let recorded = text_of(record, "tariff");
+        let of_trunk = || self.of_trunks.get(text_of(record, "trunk")?).map(String::as_str);
+        let Some(name) = self.chosen.as_deref().or(recorded).or_else(of_trunk) else {
+            return Charge::Nothing;
+        };
+        let Some(call) = answered_call(record) else { return Charge::Nothing };
+        // A transfer or a placed call has no incoming rate.
+        if call.direction == Direction::In && recorded.is_none() && text_of(record, "gateway").is_none() {
+            return Charge::Nothing;
+        }
+        match self.by_name.get(name) {
+            Some(versions) => versions.charge(call),
+            None => Charge::Unknown("the tariff is deleted"),
+        }
+    }
+}
+
+impl Versions {
+    fn of(tariff: Tariff) -> Versions {
+        let history = tariff.history().filter(|history| !history.is_empty());
+        Versions {
+            timeline: history.map(|history| history.timeline(&tariff)),
+            known_from: history.and_then(|history| history.known_from),
+            present: tariff,
+        }
+    }
+
+    fn charge(&self, call: Rated<'_>) -> Charge {
+        if self.known_from.is_some_and(|known_from| call.at < known_from) {
+            return Charge::Unknown("its rates are no longer kept");
+        }
+        match self.timeline.as_ref().map(|timeline| charge(timeline, call)) {
+            // A rate without a date that was imported later gives a price to a call that had none.
+            None | Some(Charge::Unknown(_)) => charge(&self.present, call),
+            Some(known) => known,
+        }
+    }
+}
+
+fn charge(tariff: &Tariff, call: Rated<'_>) -> Charge {
+    let Some(price) = tariff.price(call) else { return Charge::Nothing };
+    match price.amount {
+        None => Charge::Unknown("the tariff has no price for it"),
+        Some(Money(0)) => Charge::Nothing,
+        Some(amount) => Charge::Amount(price.currency, amount),
+    }
+}
+
+fn answered_call(record: &Value) -> Option<Rated<'_>> {
+    Some(Rated {
+        direction: Direction::from_word(text_of(record, "direction")?)?,
+        to: text_of(record, "routing_number").or(text_of(record, "to"))?,
+        canonical: text_of(record, "canonical_number"),
+        caller: text_of(record, "presented_caller_id").unwrap_or_default(),
+        at: trunk::parse_time(text_of(record, "answered_at")?)?,
+        lasted_ms: Some(record.get("duration_ms")?.as_u64()?),
+        matching: trunk::Matching::default(),
+    })
+}
+
+/// The tariffs of some files. One without `rates` has those of `stored`, with their history.
+fn parse(sources: &[Source], stored: &BTreeMap<String, Tariff>) -> Result<Vec<Tariff>> {
+    let mut set = match config::read_resources(sources, Notation::Toml, &Passwords::Ignore) {
+        Ok(set) => set,
+        Err(problems) => {
+            for problem in &problems {
+                eprintln!("{problem}");
+            }
+            return Err(Failure::Said(2));
+        }
+    };
+    let has_rates =
+        |resource: &Resource| matches!(resource, Resource::Tariff(tariff) if !tariff.rates.is_empty());
+    let had_rates: Vec<bool> = set.resources.iter().map(has_rates).collect();
+    set.keep_omitted(|_, name| stored.get(name).cloned().map(Resource::Tariff), cluster::APPLY_VERSION);
+    let mut tariffs = Vec::new();
+    for (resource, had_rates) in set.resources.into_iter().zip(had_rates) {
+        let Resource::Tariff(mut tariff) = resource else { continue };
+        if !had_rates && !tariff.rates.is_empty() {
+            tariff.imports = stored.get(tariff.name.as_str()).and_then(|stored| stored.imports.clone());
+        }
+        tariffs.push(tariff);
+    }
+    Ok(tariffs)
+}
+
+fn history(client: &Client, tariff: &str) -> Result<RateHistory> {
+    let mut history = RateHistory::default();
+    let mut next = Some(0);
+    while let Some(after) = next {
+        let page =
+            match client.get(&format!("/v1/tariffs/{}/history?after={after}&limit={PAGE}", escape(tariff))) {
+                Ok(page) => page,
+                // A node of release 0.4 lacks the route.
+                Err(Failure::No(why) | Failure::Usage(why)) if after == 0 => {
+                    eprintln!("warning: the former rates of {tariff} are not available: {why}");
+                    break;
+                }
+                Err(other) => return Err(other),
+            };
+        for item in items(&page) {
+            let rate = rate_of(item)
+                .ok_or_else(|| Failure::No(format!("a former rate of {tariff} can't be read")))?;
+            if rate.effective_until.is_some() {
+                history.ended.extend([rate]);
+            } else {
+                history.starts.extend([rate]);
+            }
+        }
+        history.known_from = text_of(&page, "known_from").and_then(trunk::parse_time);
+        next = page.get("next").and_then(Value::as_u64);
+    }
+    Ok(history)
+}
+
+fn rate_of(item: &Value) -> Option<Rate> {
+    let price = |key: &str| text_of(item, key).and_then(UnitPrice::parse);
+    let time = |key: &str| text_of(item, key).and_then(trunk::parse_time);
+    let is_set = |key: &str| item.get(key).and_then(Value::as_bool).unwrap_or(false);
+    let origins = item.get("origins").and_then(Value::as_array).into_iter().flatten();
+    Some(Rate {
+        prefix: text_of(item, "prefix")?.into(),
+        incoming: is_set("incoming"),
+        blocked: is_set("blocked"),
+        per_minute: price("per_minute").unwrap_or_default(),
+        setup: price("setup").unwrap_or_default(),
+        intrastate: price("intrastate"),
+        indeterminate: price("indeterminate"),
+        increments: item.get("increments").and_then(|pair| serde_json::from_value(pair.clone()).ok()),
+        effective_from: time("effective_from"),
+        effective_until: time("effective_until"),
+        origins: origins.filter_map(Value::as_str).map(str::to_owned).collect(),
+        ..Rate::default()
+    })
+}
+
+fn items(page: &Value) -> impl Iterator<Item = &Value> {
+    page.get("items").and_then(Value::as_array).into_iter().flatten()
+}
+
+/// So many former rates are fetched at a time.
+const PAGE: usize = 10_000;
