@@ -142,7 +142,7 @@ fn refine(table: &mut Table) -> Result<()> {
     let named_candidate = candidates.iter().find(|at| named.contains(at));
     let column = match (candidates.as_slice(), named_candidate) {
         ([], _) => named.first().or(unused.first()),
-        ([first @ 0, ..], _) if has_pluses(0) => Some(first),
+        ([first @ 0, ..], _) if has_pluses(0) || !has_serial_numbers(table, 0) => Some(first),
         (_, Some(named)) => Some(named),
         ([only], None) | ([only @ 0, ..], None) => Some(only),
         ([first, second, ..], None) => {
@@ -160,6 +160,18 @@ fn refine(table: &mut Table) -> Result<()> {
     Ok(())
 }
 
+/// Whether a column has identifiers or timestamps, which may be as long as telephone numbers.
+fn has_serial_numbers(table: &Table, at: usize) -> bool {
+    let words = cell::words(table.heading(at));
+    let is_serial = |word: &String| is_in(SERIAL_WORDS, word);
+    let is_short = |text: &str| cell::is_digits(text) && text.len() < 10 && !text.starts_with('0');
+    role_of(table.heading(at)).is_none()
+        && words.iter().any(is_serial)
+        && (words.iter().all(is_serial) || table.mostly(at, is_short))
+}
+
+const SERIAL_WORDS: &str =
+    "id ticket case complaint record row ref reference timestamp time date added created at";
 const ENTRY: &str = "entry";
 const HEADINGS: &str = "number numbers phone phonenumber telephone telephonenumber e164 tn msisdn caller callerid callernumber \
     calleridnumber cli ani prefix destination nummer rufnummer telefonnummer telefoonnummer numero telefono";

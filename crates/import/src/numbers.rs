@@ -304,7 +304,7 @@ const HEADINGS: [(&str, &str, &str); 11] = [
         "phone telephone tel telefon telefoon telefono nr first from start von van desde",
     ),
     ("range_end", "lastnumber endnumber rangeend", "to end bis tot hasta"),
-    ("quantity", "quantity qty blocksize rangesize anzahl aantal quantite cantidad", "count size"),
+    ("quantity", "quantity qty blocksize rangesize anzahl aantal quantite cantidad", ""),
     ("trunk", "trunk trunkname siptrunk troncal", ""),
     (
         "customer",

@@ -1,8 +1,9 @@
 //! The currency, the unit and the increments that a deck is read with, and where each comes from.
 
-use super::notes::{NotedCurrency, Notes};
+use super::notes::{self, NotedCurrency, Notes};
 use super::prices::Findings;
-use super::{Deck, Target, is_code};
+use super::settled::Settled;
+use super::{Deck, Target, increments, is_code, unit};
 use crate::cell::shown;
 use crate::options::RateOptions;
 use crate::reading::Reading;
@@ -130,13 +131,74 @@ impl Assumptions<'_> {
         };
         let rows = if values.is_empty() { "" } else { " in rows without any" };
         reading.assume("increments", &format!("{}{rows}", text(pair)), source);
-        match self.notes.about_increments_other_than(pair) {
+        match self.notes.about_increments_other_than(pair).first() {
             Some(note) if self.options.increments.is_none() => Err(format!(
-                "{note}, and rows without their own would get {}: decide with --increments",
+                "{}, and rows without their own would get {}: decide with --increments",
+                note.text,
                 text(pair)
             )),
             _ => Ok(()),
         }
+    }
+
+    /// Stops at a note that may contradict a kept option, unless the earlier file had it too.
+    pub(super) fn check_notes_against_options(
+        &self,
+        findings: &Findings,
+        settled: &mut Settled,
+    ) -> Result<()> {
+        let table = self.table;
+        if let Some(used) = self.increments_from_option() {
+            for note in self.notes.about_increments_other_than(used) {
+                if !settled.settle(note.key, self.given.increments.is_some()) {
+                    return Err(format!(
+                        "{}, and the tariff's last import had {}: decide with --increments",
+                        note.text,
+                        text(used)
+                    ));
+                }
+            }
+        }
+        if let Some(used) = &self.options.unit {
+            let mut objections = Vec::new();
+            if !findings.has_cents {
+                objections.extend(self.notes.about_cents());
+            }
+            if !findings.has_other_periods && !unit::names_minutes(table.heading(table.column("per_minute")))
+            {
+                objections.extend(self.notes.about_seconds());
+            }
+            for note in objections {
+                if !settled.settle(note.key, self.given.unit.is_some()) {
+                    return Err(format!(
+                        "{}, and the tariff's last import had {used}: decide with --unit",
+                        note.text
+                    ));
+                }
+            }
+        }
+        if self.options.time_zone.is_some() && table.column("effective_from").is_some() {
+            for title in self.notes.titles() {
+                let Err(why) = notes::check_zone([title].into_iter()) else { continue };
+                let zones =
+                    title.split_whitespace().filter(|part| notes::check_zone([*part].into_iter()).is_err());
+                let doubt = format!("zone {}", shown(&zones.collect::<Vec<_>>().join(" ")));
+                if !settled.settle(doubt, self.given.time_zone.is_some()) {
+                    return Err(why);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The increments of the option, if some rows get them.
+    fn increments_from_option(&self) -> Option<[u32; 2]> {
+        let pair = increments::pair(self.options.increments.as_deref()?).ok()??;
+        let price = self.table.column("per_minute");
+        let columns = ["increments", "next_increment"].map(|role| self.table.column(role));
+        let mut rows = self.table.body().filter(|row| money::is_price(row.get(price)));
+        let is_used = rows.any(|row| columns.iter().all(|at| increments::pair(row.get(*at)) == Ok(None)));
+        is_used.then_some(pair)
     }
 
     fn tariffs_currency(&self) -> Option<&str> {

@@ -2,7 +2,7 @@
 
 use trunk::DeckOptions;
 
-use super::headings;
+use super::{headings, settled};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::table::{Table, letter};
@@ -176,5 +176,5 @@ fn as_flags(values: &[(String, String)]) -> String {
         let quote = if value.contains([' ', '(', ';', '|']) { "'" } else { "" };
         format!("--{name} {quote}{}{quote}", cell::clipped(value))
     };
-    values.iter().map(flag).collect::<Vec<_>>().join(" ")
+    values.iter().filter(|(name, _)| name != settled::NAME).map(flag).collect::<Vec<_>>().join(" ")
 }

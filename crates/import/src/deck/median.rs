@@ -40,7 +40,15 @@ pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(
     let american = sample.clone().filter(|rate| is_us_or_canada(&rate.prefix)).count();
     let is_american = count >= AMERICAN_RATES_MIN && american * 10 >= sample.count() * 9;
     let [low, high] = if is_american { USUAL_AMERICAN } else { USUAL }.map(|price| price * scale);
+    let is_domestic = scale == 1
+        && count >= DOMESTIC_RATES_MIN
+        && ordinary.clone().filter(|rate| is_cheap_destination(&rate.prefix)).count() * 10 >= count * 9;
     match median(ordinary.map(|rate| rate.per_minute.0).collect()) {
+        Some(new) if is_domestic && new > DOMESTIC_MAX => Err(stop(
+            new,
+            currency,
+            &format!("these destinations hardly cost more than {}", UnitPrice(DOMESTIC_MAX)),
+        )),
         Some(new) if count > 1 && (new > high * FACTOR || new < low / FACTOR) => {
             Err(stop(new, currency, &format!("{} to {} is usual", UnitPrice(low), UnitPrice(high))))
         }
@@ -68,6 +76,15 @@ fn is_ordinary(prefix: &str) -> bool {
         && !["+87", "+881", "+882", "+883", "+979"].iter().any(|code| prefix.starts_with(code))
 }
 
+/// Whether it is for fixed lines or mobiles of Germany, the UK, France, Spain or Italy, and not for service numbers.
+fn is_cheap_destination(prefix: &str) -> bool {
+    const RANGES: &str = "+4915 +4916 +4917 +492 +493 +494 +495 +496 +497 +498 +4991 +4992 +4993 +4994 +4995 +4996 +4997 \
+        +4998 +4999 +441 +442 +4471 +4472 +4473 +4474 +4475 +4477 +4478 +4479 +331 +332 +333 +334 +335 +336 +337 +346 \
+        +349 +390 +393";
+    let is_within = |ranges: &str| ranges.split_ascii_whitespace().any(|range| prefix.starts_with(range));
+    is_in("+49 +44 +447 +33 +34 +39", prefix) || (is_within(RANGES) && !is_within("+49700 +3490"))
+}
+
 fn is_us_or_canada(prefix: &str) -> bool {
     NationalPlan::of_number(prefix).is_some_and(|plan| is_in("US CA", plan.country))
 }
@@ -90,5 +107,8 @@ const FACTOR: u64 = 20;
 const USUAL: [u64; 2] = [4_000_000, 100_000_000];
 /// The same for NPA-NXX decks.
 const USUAL_AMERICAN: [u64; 2] = [1_000_000, 10_000_000];
+/// The highest median of such destinations, with the surcharges for callers from outside the EEA.
+const DOMESTIC_MAX: u64 = 600_000_000;
+const DOMESTIC_RATES_MIN: usize = 3;
 const SAMPLE_RATES: usize = 200;
 const AMERICAN_RATES_MIN: usize = 10;

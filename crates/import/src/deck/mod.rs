@@ -12,6 +12,7 @@ mod median;
 mod notes;
 mod prices;
 mod rows;
+mod settled;
 mod status;
 mod unit;
 mod unused;
@@ -32,6 +33,7 @@ use duplicates::Keep;
 use notes::Notes;
 use prices::PriceReader;
 use rows::RowReader;
+use settled::Settled;
 use unit::Units;
 
 /// The rates of a file. No two of them are for the same prefix, origin and start.
@@ -98,7 +100,8 @@ pub fn read_deck(
     let keeps =
         [("first", Keep::First), ("last", Keep::Last), ("highest", Keep::Highest), ("lowest", Keep::Lowest)];
     let keep = options::word("--duplicates", options.duplicates.as_deref(), &keeps)?;
-    unused::check(&table, &options, reading)?;
+    let mut settled = Settled::new(stored);
+    unused::check(&table, given, &options, &mut settled, reading)?;
 
     let destinations = Destinations::new(&table, &options)?;
     let (keys, price) = (destinations.columns(), table.column("per_minute"));
@@ -117,12 +120,16 @@ pub fn read_deck(
         return Err("the file has no rows with rates".to_owned());
     }
     duplicates::resolve(&mut deck.entries, keep, reading);
+    assumptions.check_notes_against_options(&findings, &mut settled)?;
     deck.options = kept;
+    if let Some(kept) = &mut deck.options {
+        settled.store(kept);
+    }
 
     assumptions.unit(&findings, reading);
     let currency = assumptions.currency(&mut deck, &findings, reading)?;
     assumptions.increments(&deck, reading)?;
-    // Bad rows are reported first. A unit that the tariff has kept does not vouch for this deck's prices.
+    // Bad rows are reported first. The median is checked also if the tariff has kept a unit.
     let is_whole = reading.bad_rows == 0 || options.skip_bad_rows;
     if let Some(currency) = currency
         && is_whole

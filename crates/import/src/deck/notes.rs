@@ -22,6 +22,15 @@ struct Note {
     is_title: bool,
 }
 
+/// A note that may contradict an option.
+#[derive(Debug)]
+pub(super) struct Objection {
+    /// For a message.
+    pub(super) text: String,
+    /// What identifies it in the next deck.
+    pub(super) key: String,
+}
+
 /// A currency in a note.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct NotedCurrency {
@@ -74,13 +83,14 @@ impl Notes {
         self.0.iter().filter(is_field).find(|note| note.has_cents_as_unit()).map(|note| note.line)
     }
 
-    /// A note that has cents as a unit, for a message.
-    pub(super) fn about_cents(&self) -> Option<String> {
-        self.0.iter().find(|note| note.has_cents_as_unit()).map(Note::describe)
+    /// The notes that have cents as a unit.
+    pub(super) fn about_cents(&self) -> impl Iterator<Item = Objection> {
+        let notes = self.0.iter().filter(|note| note.has_cents_as_unit());
+        notes.map(|note| note.objection(format!("{} mentions cents", note.describe())))
     }
 
-    /// A note with words such as `prices are per second`, for a message.
-    pub(super) fn about_seconds(&self) -> Option<String> {
+    /// The notes with words such as `prices are per second`.
+    pub(super) fn about_seconds(&self) -> impl Iterator<Item = Objection> {
         let has_phrase = |note: &&Note| {
             let words: Vec<&String> = note.words.iter().filter(|word| !is_in("are is sind", word)).collect();
             words.windows(3).any(|three| {
@@ -90,11 +100,13 @@ impl Notes {
                     && is_in(unit::SECOND, three[2])
             })
         };
-        self.0.iter().find(has_phrase).map(Note::describe)
+        let notes = self.0.iter().filter(has_phrase);
+        notes.map(|note| note.objection(format!("{} says that prices are for a second", note.describe())))
     }
 
-    /// A note that names other increments than these, for a message.
-    pub(super) fn about_increments_other_than(&self, used: [u32; 2]) -> Option<String> {
+    /// The notes that name other increments than these.
+    pub(super) fn about_increments_other_than(&self, used: [u32; 2]) -> Vec<Objection> {
+        let mut objections = Vec::new();
         for note in &self.0 {
             if !note.words.iter().any(|word| BILLING_STEMS.iter().any(|stem| word.contains(stem))) {
                 continue;
@@ -103,10 +115,10 @@ impl Notes {
                 note.text.split_whitespace().map(|part| part.trim_matches(|c: char| !c.is_alphanumeric()));
             let mut pairs = parts.filter(|part| increments::is_usual_pair(part));
             if let Some(pair) = pairs.find(|pair| increments::pair(pair) != Ok(Some(used))) {
-                return Some(format!("line {} mentions the increments {pair}", note.line));
+                objections.push(note.objection(format!("line {} mentions the increments {pair}", note.line)));
             }
         }
-        None
+        objections
     }
 
     /// The date in a title, behind words such as `effective` or `gültig ab`.
@@ -148,6 +160,15 @@ impl Note {
         format!("line {}, {},", self.line, shown(&self.text))
     }
 
+    fn objection(&self, text: String) -> Objection {
+        // The date in a title changes with each deck.
+        let is_date = |part: &str| date::is_date(part.trim_matches(|c: char| !c.is_alphanumeric()));
+        let parts =
+            self.text.split_whitespace().filter(|part| increments::is_usual_pair(part) || !is_date(part));
+        let words = cell::words(&parts.collect::<Vec<_>>().join(" "));
+        Objection { text, key: format!("note {}", words.join(" ")) }
+    }
+
     /// `Currency: TRY`.
     fn labelled_currency(&self) -> Option<&'static str> {
         let label = self.words.iter().position(|word| is_in(CURRENCY_LABELS, word))?;
@@ -173,19 +194,23 @@ impl Note {
         money::currency_word(word).or(rare)
     }
 
-    /// `Prices in euro cents`, but neither `a fee of 5 cents` nor `per cent`.
+    /// `Prices in euro cents`, but not `a fee of 5 cents`, `per cent` or `rounded to the nearest cent`.
     fn has_cents_as_unit(&self) -> bool {
+        let is_about_rounding =
+            self.words.iter().any(|word| ROUNDING_STEMS.iter().any(|stem| word.contains(stem)));
         let mut previous = "";
         for (at, word) in self.words.iter().enumerate() {
-            let is_amount = previous.starts_with(|c: char| c.is_ascii_digit()) || previous == "per";
+            let is_amount =
+                previous.starts_with(|c: char| c.is_ascii_digit()) || is_in("per one two five ten", previous);
+            let is_precision = is_about_rounding && is_in(BEFORE_PRECISION, previous);
             let is_before_minute =
                 self.words.get(at + 1).is_some_and(|next| is_in("min minute pro per", next));
             let is_cents =
                 is_in(CENTS, word) || (is_in("ct cts", word) && (previous == "in" || is_before_minute));
-            if is_cents && !is_amount {
+            if is_cents && !is_amount && !is_precision {
                 return true;
             }
-            if money::currency_word(word).is_none() {
+            if money::currency_word(word).is_none() && word != "us" {
                 previous = word;
             }
         }
@@ -234,5 +259,9 @@ const PRICES: &str = "price prices rate rates preis preise tarieven prijzen prix
 const CENTS: &str = "cent cents eurocent eurocents centime centimes centimos centavos rappen pence";
 const BILLING_STEMS: [&str; 9] =
     ["bill", "increment", "interval", "takt", "pulse", "round", "afronding", "factur", "palier"];
+const ROUNDING_STEMS: [&str; 6] = ["round", "rund", "afgerond", "afrond", "arrondi", "redonde"];
+/// The words before the unit that an amount is rounded to.
+const BEFORE_PRECISION: &str =
+    "nearest next whole full higher the a to auf volle vollen ganze ganzen nachsten op hele au al";
 const NOTES_MAX: usize = 200;
 const NOTE_BYTES_MAX: usize = 4_000;

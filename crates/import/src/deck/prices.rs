@@ -53,6 +53,9 @@ pub(super) struct RowPrices {
 
 #[derive(Debug, Clone, Copy)]
 struct RowUnit {
+    /// Whether its currency is in hundredths. That holds for all its prices.
+    has_currency_in_cents: bool,
+    /// Whether its prices of a minute are in hundredths, by its currency or its unit.
     is_in_cents: bool,
     period: Period,
 }
@@ -93,7 +96,7 @@ impl<'a> PriceReader<'a> {
                 && !is_blank(text)
                 && (is_priced || money::is_price(text))
             {
-                *price = Some(self.price(row, at, unit.is_in_cents, reading)?);
+                *price = Some(self.price(row, at, unit, reading)?);
             }
         }
         let [per_minute, setup, intrastate, indeterminate, next_per_minute] = read;
@@ -129,11 +132,13 @@ impl<'a> PriceReader<'a> {
         {
             return Ok(unit);
         }
-        let mut unit = RowUnit { is_in_cents: false, period: self.units.period };
+        let mut unit =
+            RowUnit { has_currency_in_cents: false, is_in_cents: false, period: self.units.period };
         if let Some(at) = self.currency_column
             && !is_blank(cells.0)
         {
             unit.is_in_cents = money::names_hundredths(cells.0);
+            unit.has_currency_in_cents = unit.is_in_cents;
             let code = money::currency(cells.0).map_or_else(|| cells.0.to_ascii_uppercase(), str::to_owned);
             if code == "$" || (super::is_code(&code) && code != "CTS") {
                 self.note_currency(Some(&code), at)?;
@@ -157,13 +162,7 @@ impl<'a> PriceReader<'a> {
         Ok(unit)
     }
 
-    fn price(
-        &mut self,
-        row: Row<'_>,
-        at: usize,
-        row_is_in_cents: bool,
-        reading: &mut Reading,
-    ) -> Result<UnitPrice> {
+    fn price(&mut self, row: Row<'_>, at: usize, unit: RowUnit, reading: &mut Reading) -> Result<UnitPrice> {
         let (text, behind) = (row.get(at), row.get(at + 1));
         let is_split = self.width.is_some_and(|width| row.width() > width) && cell::is_digits(text);
         if is_split && behind.len() > 2 && cell::is_digits(behind) {
@@ -171,8 +170,33 @@ impl<'a> PriceReader<'a> {
                 "the row has more cells than the header: put the price `{text},{behind}` in quotes"
             ));
         }
-        let is_in_cents = row_is_in_cents || self.units.is_in_cents(at);
-        let amount = self.prices.read(text, is_in_cents)?;
+        let is_setup = Some(at) == self.columns[1];
+        let follows_row = unit.is_in_cents && !self.units.has_own_unit(at);
+        // A unit such as `ct/min` says nothing about the price of a call.
+        let is_unclear = follows_row && is_setup && !unit.has_currency_in_cents;
+        let mut is_in_cents = (follows_row && !is_unclear) || self.units.is_in_cents(at);
+        let mut amount = self.prices.read(text, is_in_cents)?;
+        let is_bare = amount.currency.is_none() && !amount.names_cents;
+        if is_unclear && is_bare && !is_in_cents && !self.units.is_given && amount.price.0 > 0 {
+            return Err(format!(
+                "{} may be in cents like the price: {}",
+                self.table.describe(at),
+                unit::CENTS
+            ));
+        }
+        if is_in_cents && amount.currency.is_some() && !amount.names_cents {
+            if self.units.is_headed_in_cents(at) || (follows_row && !is_setup) {
+                return Err(format!(
+                    "{} is in whole units, and its heading or row says cents: correct one",
+                    shown(text)
+                ));
+            }
+            is_in_cents = false;
+            amount = self.prices.read(text, false)?;
+            if Some(at) == self.columns[0] {
+                self.findings.unit_source = Some(self.table.describe(at));
+            }
+        }
         if amount.is_rounded {
             reading.warn("prices with more than nine decimals are rounded");
         }

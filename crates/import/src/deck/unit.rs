@@ -30,6 +30,12 @@ enum Given {
 pub(super) struct Units {
     /// The columns whose prices are in hundredths.
     in_cents: Vec<usize>,
+    /// Those of them whose heading says so.
+    headed_in_cents: Vec<usize>,
+    /// The columns whose heading names a currency that the unit of `per_minute` does not change.
+    with_own_unit: Vec<usize>,
+    /// Whether there is an option.
+    pub(super) is_given: bool,
     pub(super) period: Period,
     /// What has decided the unit of `per_minute`; `None` if nothing has, or the option.
     pub(super) source: Option<String>,
@@ -46,15 +52,32 @@ impl Units {
         let words = [("whole", Given::Whole), ("cents", Given::Cents), ("per-second", Given::PerSecond)];
         let given = options::word("--unit", options.unit.as_deref(), &words)?;
         let period = if given == Some(Given::PerSecond) { Period::Seconds(1) } else { Period::MINUTE };
-        let mut units = Units { in_cents: Vec::new(), period, source: None };
+        let mut units = Units {
+            in_cents: Vec::new(),
+            headed_in_cents: Vec::new(),
+            with_own_unit: Vec::new(),
+            is_given: given.is_some(),
+            period,
+            source: None,
+        };
         let Some(main) = table.column("per_minute") else { return Ok(units) };
         let labelled = if given.is_none() { notes.labelled_cents() } else { None };
         let prices: Vec<usize> = PRICE_ROLES.iter().filter_map(|role| table.column(role)).collect();
         let is_in_pence = given.is_none() && currency == Some("GBP") && !is_ov500(table);
         for &at in &prices {
             let heading = table.heading(at);
-            let has_own_unit = at != main && money::currency(heading).is_some();
+            // `Intrastate (USD)` has the unit of `Interstate (USD)`.
+            let is_like_main =
+                table.role(at) != Some("setup") && money::currency(table.heading(main)).is_some();
+            let has_own_unit = !is_like_main && money::currency(heading).is_some();
+            if has_own_unit {
+                units.with_own_unit.push(at);
+            }
+            if is_in_pence && has_p_as_unit(heading) && money::currency(heading).is_some() {
+                return Err(format!("{} may be in pence or in pounds: {CENTS}", table.describe(at)));
+            }
             let source = if names_cents(heading, currency) || (is_in_pence && names_pence(heading)) {
+                units.headed_in_cents.push(at);
                 Some(format!("the heading {}", shown(heading)))
             } else if has_own_unit || (given != Some(Given::Cents) && labelled.is_none()) {
                 continue;
@@ -82,9 +105,9 @@ impl Units {
         }
         if !names_minutes(heading)
             && !has_unit_column
-            && let Some(note) = notes.about_seconds()
+            && let Some(note) = notes.about_seconds().next()
         {
-            return Err(format!("{note} says that prices are for a second: {PER_SECOND}"));
+            return Err(format!("{}: {PER_SECOND}", note.text));
         }
         let is_plain = |at: usize| {
             let is_charged =
@@ -102,9 +125,9 @@ impl Units {
         }
         let names_cents =
             |role: &str| table.column(role).is_some_and(|at| table.values(at).any(money::names_hundredths));
-        match notes.about_cents() {
+        match notes.about_cents().next() {
             Some(note) if !names_cents("currency") && !names_cents("unit") && !names_cents("per_minute") => {
-                Err(format!("{note} mentions cents: {CENTS}"))
+                Err(format!("{}: {CENTS}", note.text))
             }
             _ => Ok(()),
         }
@@ -112,6 +135,14 @@ impl Units {
 
     pub(super) fn is_in_cents(&self, column: usize) -> bool {
         self.in_cents.contains(&column)
+    }
+
+    pub(super) fn is_headed_in_cents(&self, column: usize) -> bool {
+        self.headed_in_cents.contains(&column)
+    }
+
+    pub(super) fn has_own_unit(&self, column: usize) -> bool {
+        self.with_own_unit.contains(&column)
     }
 }
 
@@ -165,9 +196,16 @@ fn names_cents(heading: &str, currency: Option<&str>) -> bool {
     heading.contains('¢') || cell::words(heading).iter().any(is_cents)
 }
 
-/// In British decks, pence per minute and pence per call.
+/// In British decks, `p/min`, and pence per minute and per call.
 fn names_pence(heading: &str) -> bool {
-    cell::words(heading).iter().any(|word| word == "ppm" || word == "ppc")
+    has_p_as_unit(heading) || cell::words(heading).iter().any(|word| word == "ppm" || word == "ppc")
+}
+
+/// `Rate (p/min)`, but not `Rate P`, which may be the peak rate.
+fn has_p_as_unit(heading: &str) -> bool {
+    let lower = heading.to_lowercase();
+    cell::words(heading).iter().any(|word| word == "p")
+        && ["p/", "p /", "(p)", "[p]", "p per", "in p"].iter().any(|form| lower.contains(form))
 }
 
 /// OV500 has `ppm` for the price per minute, in any currency.
@@ -179,5 +217,5 @@ pub(super) const PRICE_ROLES: [&str; 5] =
     ["per_minute", "setup", "intrastate", "indeterminate", "next_per_minute"];
 pub(super) const SECOND: &str = "sec secs second seconds sek sekunde sekunden seconde secondes segundo";
 const MINUTE: &str = "min mins minute minutes minuten minuut minuto";
-const CENTS: &str = "decide with --unit cents or --unit whole";
+pub(super) const CENTS: &str = "decide with --unit cents or --unit whole";
 const PER_SECOND: &str = "decide with --unit per-second or --unit whole";

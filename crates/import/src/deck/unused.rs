@@ -3,15 +3,22 @@
 use std::collections::BTreeSet;
 
 use super::increments;
+use super::settled::Settled;
 use super::status::{self, Status};
 use crate::cell::{self, is_in};
-use crate::options::RateOptions;
+use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::table::{Table, letter};
 use crate::{Result, date, money};
 
-/// Checks all unused columns, and names the first that needs a decision.
-pub(super) fn check(table: &Table, options: &RateOptions, reading: &mut Reading) -> Result<()> {
+/// Checks all unused columns, and names the first that needs a decision. `options` are `given` and the kept ones.
+pub(super) fn check(
+    table: &Table,
+    given: &RateOptions,
+    options: &RateOptions,
+    settled: &mut Settled,
+    reading: &mut Reading,
+) -> Result<()> {
     // A cell beyond a CSV file's header makes its row bad.
     let width = table.csv_width().unwrap_or(usize::MAX);
     for at in table.unused().into_iter().filter(|at| *at < width) {
@@ -19,7 +26,7 @@ pub(super) fn check(table: &Table, options: &RateOptions, reading: &mut Reading)
         if column.values.is_empty() {
             continue;
         }
-        if let Some((what, roles)) = column.doubt(options, reading) {
+        if let Some((what, roles)) = column.doubt(given, options, settled, reading) {
             let letter = letter(at);
             let choices: Vec<String> = roles.iter().map(|role| format!("{role}={letter}")).collect();
             let choices = match choices.as_slice() {
@@ -69,7 +76,13 @@ impl<'a> Column<'a> {
         Column { table, at, words: cell::words(table.heading(at)), values, has_empty_cells }
     }
 
-    fn doubt(&self, options: &RateOptions, reading: &mut Reading) -> Option<Doubt> {
+    fn doubt(
+        &self,
+        given: &RateOptions,
+        options: &RateOptions,
+        settled: &mut Settled,
+        reading: &mut Reading,
+    ) -> Option<Doubt> {
         let table = self.table;
         if table.mostly(self.at, date::is_date) {
             let has_start = table.column("effective_from").is_some() || options.effective.is_some();
@@ -77,11 +90,48 @@ impl<'a> Column<'a> {
             let is_doubtful = (!has_start || may_be_end) && !self.has_word("created modified old previous");
             return is_doubtful.then_some(("has dates", &["effective_from", "effective_until"]));
         }
-        let has_decimals = self.distinct_values().any(money::has_decimals);
-        let is_label = self.has_word(LABELS) && !has_decimals;
-        if self.has_word(WITHOUT_EFFECT) || ((is_label || self.has_word("last")) && !self.has_word(FEES)) {
+        if self.has_word(FORMER) {
             return None;
         }
+        if !self.is_identifier()
+            && let Some(doubt) = self.doubt_about_rules()
+        {
+            return Some(doubt);
+        }
+        if self.may_hold_increments() {
+            let values: Vec<&str> = self.distinct_values().take(SETTLED_VALUES_MAX).collect();
+            let doubt = format!("increments in {}: {}", self.name(), cell::clipped(&values.join(" ")));
+            if options.increments.is_none() || !settled.settle(doubt, given.increments.is_some()) {
+                return Some(("may hold increments", &["first_increment", "next_increment", "increments"]));
+            }
+        }
+        let is_other_choice = self.settle_as_other_price(given, settled);
+        if self.may_hold_prices() && self.may_be_charged() {
+            if is_other_choice || is_in("buyrate rateinitial", &self.words.concat()) {
+                reading.warn(&format!("{} looks like a price, and is not used", table.describe(self.at)));
+                return None;
+            }
+            return Some(("may hold prices", &["per_minute", "setup", "intrastate", "indeterminate"]));
+        }
+        if self.may_hold_states() {
+            return Some(("may hold states", &["status", "blocked", "enabled", "removed"]));
+        }
+        None
+    }
+
+    /// Whether the user has chosen another price of a minute in a file with this column.
+    fn settle_as_other_price(&self, given: &RateOptions, settled: &mut Settled) -> bool {
+        let is_chosen = self.table.column("per_minute").is_some_and(|at| self.table.is_given(at));
+        if !is_chosen || self.has_word(FEES) || !self.has_other_amounts() {
+            return false;
+        }
+        let is_given = options::pairs("--column", given.columns.as_deref())
+            .is_ok_and(|pairs| pairs.iter().any(|(role, _)| role == "per_minute"));
+        settled.settle(format!("prices in {}", self.name()), is_given)
+    }
+
+    /// Whether it may say how, when or for whom a price applies.
+    fn doubt_about_rules(&self) -> Option<Doubt> {
         // Yeti can derive a customer's price from the carrier's.
         if self.words.concat() == "ratepolicyname" && self.distinct_values().any(|text| text != "Fixed") {
             return Some(("may hold rules for prices", &[]));
@@ -95,23 +145,40 @@ impl<'a> Column<'a> {
         if self.distinct_values().any(|text| is_in("percall persecond", &cell::words(text).concat())) {
             return Some(("may hold the units of the prices", &["unit"]));
         }
-        if self.may_hold_increments(options) {
-            return Some(("may hold increments", &["first_increment", "next_increment", "increments"]));
-        }
-        if self.may_hold_prices() {
-            // The user has chosen among several prices of a minute.
-            let is_chosen = table.column("per_minute").is_some_and(|at| table.is_given(at));
-            let is_alternative = self.words.concat() == "buyrate" || self.words.concat() == "rateinitial";
-            if (is_chosen && !self.has_word(FEES)) || is_alternative {
-                reading.warn(&format!("{} looks like a price, and is not used", table.describe(self.at)));
-                return None;
-            }
-            return Some(("may hold prices", &["per_minute", "setup", "intrastate", "indeterminate"]));
-        }
-        if self.may_hold_states() {
-            return Some(("may hold states", &["status", "blocked", "enabled", "removed"]));
-        }
         None
+    }
+
+    /// What identifies it in the next deck.
+    fn name(&self) -> String {
+        if self.words.is_empty() { letter(self.at) } else { cell::clipped(&self.words.join(" ")) }
+    }
+
+    /// Whether its heading is that of an identifier, routing data or a statistic. Their numbers alone raise no doubt.
+    fn is_identifier(&self) -> bool {
+        let has_decimals = self.distinct_values().any(money::has_decimals);
+        self.has_word(IDENTIFIERS)
+            || (self.has_word("length") && self.has_word("number digit digits prefix code"))
+            || (self.has_word(LABELS) && !has_decimals && !self.has_word(FEES))
+    }
+
+    /// Whether it has a platform's own costs, as in Kazoo and A2Billing.
+    fn is_own_cost(&self) -> bool {
+        self.has_word("pvt") || is_in(OWN_COSTS, &self.words.concat())
+    }
+
+    /// Whether its heading allows that its amounts are charged.
+    fn may_be_charged(&self) -> bool {
+        if self.is_own_cost() {
+            return false;
+        }
+        if !self.is_identifier() {
+            return self.has_word(FEES) || !self.has_word(COMPARISONS);
+        }
+        // `Call limit` and `Connection ID` are no fees, and Yeti's `Lcr rate multiplier` only orders routes.
+        let has_amounts = self.distinct_values().any(money::has_decimals)
+            || self.has_word(PRICES)
+            || self.has_word("fee fees surcharge surcharges");
+        self.has_word(FEES) && has_amounts && !self.has_word("lcr asr acd pdd")
     }
 
     fn may_hold_origins(&self) -> bool {
@@ -131,13 +198,15 @@ impl<'a> Column<'a> {
         (is_about_times && !self.distinct_values().all(is_always)) || self.distinct_values().any(is_band)
     }
 
-    fn may_hold_increments(&self, options: &RateOptions) -> bool {
+    fn may_hold_increments(&self) -> bool {
         let has_role = |role: &str| self.table.column(role).is_some();
         let has_pairs = |at: usize| !self.table.mostly(at, cell::is_digits);
         let are_known = self.table.column("increments").is_some_and(has_pairs)
-            || (has_role("first_increment") && has_role("next_increment"))
-            || options.increments.is_some();
-        if are_known || self.has_word("rate price cost fee charge") && !self.has_word(INCREMENTS) {
+            || (has_role("first_increment") && has_role("next_increment"));
+        if are_known
+            || self.is_own_cost()
+            || self.has_word("rate price cost fee charge") && !self.has_word(INCREMENTS)
+        {
             return false;
         }
         let is_zero = |text: &str| increments::pair(text) == Ok(None);
@@ -145,7 +214,11 @@ impl<'a> Column<'a> {
         if values.peek().is_none() {
             return false;
         }
-        if self.has_word(INCREMENTS) {
+        if self.is_identifier() {
+            if !self.has_word(INCREMENTS) && !self.has_word("min minimum") {
+                return values.all(increments::is_usual_pair);
+            }
+        } else if self.has_word(INCREMENTS) {
             return values.all(|text| increments::pair(text).is_ok());
         }
         // A column of ones alone is more often a flag.
@@ -153,9 +226,14 @@ impl<'a> Column<'a> {
         values.clone().all(are_usual) && values.any(|text| increments::seconds(text) != Ok(Some(1)))
     }
 
-    fn may_hold_prices(&self) -> bool {
+    /// Whether it has amounts other than zero and the row's price.
+    fn has_other_amounts(&self) -> bool {
         let is_charged = |text: &str| money::is_price(text) && text.contains(|c| ('1'..='9').contains(&c));
-        if !self.distinct_values().any(is_charged) || self.repeats_the_price() {
+        self.distinct_values().any(is_charged) && !self.repeats_the_price()
+    }
+
+    fn may_hold_prices(&self) -> bool {
+        if !self.has_other_amounts() {
             return false;
         }
         if self.has_word("multiplier factor") {
@@ -180,10 +258,15 @@ impl<'a> Column<'a> {
         if self.distinct_values().any(is_state) {
             return true;
         }
+        if self.is_identifier() && self.distinct_values().any(|text| cell::truth(text).is_err()) {
+            return false;
+        }
+        let has_other_flags =
+            self.is_identifier() || self.has_word(COMPARISONS) || self.has_word(KINDS_OF_NUMBERS);
         let has = |flag: bool| self.distinct_values().any(|text| cell::truth(text) == Ok(flag));
         (self.has_word(NEGATIVE_STATES) && has(true))
             || (self.has_word(POSITIVE_STATES) && has(false))
-            || (!self.has_word(KINDS_OF_NUMBERS) && self.has_both_flags())
+            || (!has_other_flags && self.has_both_flags())
     }
 
     /// Whether it has yes in some rows, no in others, and nothing else.
@@ -204,10 +287,15 @@ impl<'a> Column<'a> {
 }
 
 const VALUES_MAX: usize = 500;
-/// Words in the headings of identifiers, routing data, statistics, former prices and a platform's own costs.
-const WITHOUT_EFFECT: &str = "id uuid lata ocn mcc mnc mccmnc version priority precedence weight strip prepend lcr asr acd \
-    pdd limit capacity length locked exclusive hit package old previous prev prior current alt alter bisher oud oude \
-    vorig ancien anterior change difference diff delta variance internal pvt buyrateinitblock buyrateincrement";
+const SETTLED_VALUES_MAX: usize = 12;
+/// Words in the headings of former values. Only such a column is not checked at all.
+const FORMER: &str = "old previous prev prior alt alter bisher oud oude vorig ancien anterior";
+/// Words in the headings of identifiers, routing data and statistics.
+const IDENTIFIERS: &str = "id uuid lata ocn mcc mnc mccmnc version priority precedence weight strip prepend lcr asr acd \
+    pdd limit capacity locked exclusive hit package";
+/// Words in the headings of prices that stand beside the deck's own for comparison.
+const COMPARISONS: &str = "current last change difference diff delta variance internal";
+const OWN_COSTS: &str = "internalsurcharge buyrateinitblock buyrateincrement";
 /// Words in the headings of columns that number or group the rows, unless they have decimals.
 const LABELS: &str = "nr no iso tier zone group";
 const ENDS: &str = "end ends until till expires expiry expiration stop bis";

@@ -66,3 +66,12 @@ fn two_columns_of_numbers_need_a_choice() {
     let options = BlocklistOptions { columns: some("entry=C"), ..BlocklistOptions::default() };
     assert_eq!(read_with(file.as_bytes(), &options), "+13125550143");
 }
+
+#[test]
+fn telephone_numbers_in_the_first_column_are_the_entries() {
+    for heading in ["Source", "Source ID", "Caller ID"] {
+        let file = format!("{heading},Destination\n2025550142,3125550100\n");
+        assert_eq!(read(&file, Some("+1")), "+12025550142", "{heading}");
+    }
+    assert_eq!(read("Timestamp,Caller\n1794528000,2025550142\n", Some("+1")), "+12025550142");
+}

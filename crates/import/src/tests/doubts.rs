@@ -196,3 +196,77 @@ fn a_median_far_from_the_usual_or_the_old_one_stops_the_import() {
     assert!(refusal.contains("0.2 EUR, and that of the same prefixes in the tariff is 0.01"), "{refusal}");
     assert!(import(Some(&old), b"Prefix,Rate\n49,0.19\n31,0.19\n", &options(), NOW).is_ok());
 }
+
+#[test]
+fn only_the_heading_of_a_former_value_exempts_a_column() {
+    check_decided(&[
+        (
+            "Prefix,Rate,Change Status\n49,0.01,Increase\n53,0,Blocked\n",
+            "column C (Change Status) may hold states",
+            |options| options.columns = some("status=C"),
+            "+49 0.01; +53 blocked",
+        ),
+        (
+            "Prefix,Rate,Current Connection Fee\n49,0.01,0.05\n",
+            "column C (Current Connection Fee) may hold prices",
+            |options| options.columns = some("setup=C"),
+            "+49 0.01 setup 0.05",
+        ),
+        (
+            "Prefix,Rate,Minimum Call Length,Increment\n49,0.01,60,1\n",
+            "column C (Minimum Call Length) may hold increments",
+            |options| options.columns = some("first_increment=C"),
+            "+49 0.01 60/1",
+        ),
+    ]);
+    assert!(rates("Prefix,Rate,Package fee\n49,0.01,0.05\n").contains("may hold prices"));
+    assert!(rates("Prefix,Rate,LCR state\n53,0,Blocked\n").contains("may hold states"));
+    let harmless = "Prefix,Rate,Previous status,Old setup fee,Priority,Call limit,Number length\n49,0.01,Blocked,0.05,10,30,12\n";
+    assert_eq!(rates(harmless), "+49 0.01");
+}
+
+#[test]
+fn a_column_or_cell_keeps_its_own_unit() {
+    assert_eq!(rates("Prefix,Rate,Unit,Connection fee (EUR)\n49,1.2,ct/min,0.05\n"), "+49 0.012 setup 0.05");
+    assert_eq!(rates("Prefix,Rate,Unit,Setup\n49,1.2,ct/min,€ 0.05\n"), "+49 0.012 setup 0.05");
+    let cents = RateOptions { unit: some("cents"), ..options() };
+    assert_eq!(rates_with("Prefix,Rate\n49,€ 0.01\n31,2\n", &cents), "+49 0.01; +31 0.02");
+    assert_eq!(
+        rates_with("Prefix,Inter (EUR),Intra (EUR)\n1201200,1,2\n", &cents),
+        "+1201200 0.01 intra 0.02"
+    );
+    assert!(rates("Prefix,Rate (ct/min)\n49,€ 0.01\n").contains("its heading or row says cents"));
+    check_decided(&[(
+        "Prefix,Rate,Unit,Setup\n49,1.2,ct/min,0.05\n",
+        "line 2: column D (Setup) may be in cents like the price",
+        |options| options.unit = some("whole"),
+        "+49 0.012 setup 0.05",
+    )]);
+}
+
+#[test]
+fn a_note_about_rounding_to_cents_stops_nothing() {
+    let dollars = RateOptions { currency: None, ..options() };
+    let with_note = |note: &str| rates_with(format!("Prefix,Rate (USD)\n49,0.01\n{note}\n"), &dollars);
+    assert_eq!(with_note("Each call is rounded up to the nearest cent."), "+49 0.01");
+    assert_eq!(with_note("Beträge werden auf volle Cent aufgerundet."), "+49 0.01");
+    assert!(with_note("Rates are in US cents and rounded to the nearest cent.").contains("mentions cents"));
+}
+
+#[test]
+fn a_domestic_deck_in_cents_or_pence_is_not_read_as_whole_units() {
+    check_decided(&[(
+        "Prefix,Rate\n49,0.9\n4915,2.1\n4930,1.1\n",
+        "the median price of a minute would be 1.1 EUR",
+        |options| options.unit = some("cents"),
+        "+49 0.009; +4915 0.021; +4930 0.011",
+    )]);
+    assert_eq!(rates("Prefix,Rate\n31,0.06\n316,0.7\n"), "+31 0.06; +316 0.7");
+    assert_eq!(rates("Prefix,Rate\n49,0.02\n49900,1.9\n49137,1\n"), "+49 0.02; +49900 1.9; +49137 1");
+    let euros = RateOptions { columns: some("per_minute=B"), ..options() };
+    let pounds = RateOptions { currency: some("GBP"), ..euros.clone() };
+    assert_eq!(rates_with("Code,Rate (p/min)\n44,1.5\n", &pounds), "+44 0.015");
+    assert_eq!(rates_with("Code,Rate P\n44,0.02\n", &pounds), "+44 0.02");
+    assert_eq!(rates_with("Code,Tarief p/min\n31,0.02\n", &euros), "+31 0.02");
+    assert!(rates_with("Code,Rate (£ p/min)\n44,0.02\n", &pounds).contains("in pence or in pounds"));
+}

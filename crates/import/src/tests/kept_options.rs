@@ -57,7 +57,49 @@ fn they_can_be_forgotten() {
 }
 
 #[test]
-fn a_kept_unit_does_not_vouch_for_the_next_deck() {
+fn the_median_is_checked_despite_a_kept_unit() {
     let refusal = next(&first_import(), "Prefix,Gold,Silver\n030,0.02,0.01\n", &options());
     assert!(refusal.starts_with("the median price of a minute would be 0.0001 EUR"), "{refusal}");
+}
+
+fn imported(old: Option<&Tariff>, file: &str, options: &RateOptions) -> Tariff {
+    import(old, file.as_bytes(), options, NOW).expect("it is imported").0
+}
+
+#[test]
+fn kept_increments_settle_only_the_columns_and_notes_of_the_earlier_file() {
+    let given = RateOptions { increments: some("1/1"), ..options() };
+    let old = imported(None, "Prefix,Rate\n49,0.01\n", &given);
+    for (file, expected) in [
+        ("Prefix,Rate,Min Sec,Incr Sec\n49,0.01,60,60\n", "may hold increments"),
+        ("All calls are now billed 60/60\nPrefix,Rate\n49,0.01\n", "line 1 mentions the increments 60/60"),
+    ] {
+        let refusal = next(&old, file, &options());
+        assert!(refusal.contains(expected), "{refusal}");
+        let decided = imported(Some(&old), file, &given);
+        let later = imported(Some(&decided), file, &options());
+        assert_eq!(next(&later, file, &options()), "+49 0.01 1/1");
+    }
+}
+
+#[test]
+fn a_kept_price_column_settles_only_the_prices_of_the_earlier_file() {
+    let given = RateOptions { columns: some("per_minute=C"), ..options() };
+    let old = imported(None, "Prefix,Gold,Silver\n49,0.02,0.01\n", &given);
+    assert_eq!(next(&old, "Prefix,Gold,Silver\n49,0.04,0.03\n", &options()), "+49 0.03");
+    let file = "Prefix,Gold,Silver,New Rate (EUR)\n49,0.02,0.01,0.05\n";
+    let refusal = next(&old, file, &options());
+    assert!(refusal.starts_with("column D (New Rate (EUR)) may hold prices"), "{refusal}");
+    assert_eq!(next(&old, file, &RateOptions { columns: some("per_minute=D"), ..options() }), "+49 0.05");
+    assert_eq!(next(&old, file, &RateOptions { columns: some("ignore=D"), ..options() }), "+49 0.01");
+}
+
+#[test]
+fn a_kept_unit_or_time_zone_does_not_settle_a_new_note() {
+    let file = "Times in CET\nPrefix,Rate,Effective\n49,0.1,2027-01-08\n";
+    let given = RateOptions { unit: some("whole"), time_zone: some("UTC+1"), ..options() };
+    let old = imported(None, file, &given);
+    assert_eq!(next(&old, file, &options()), "+49 0.1 from 2027-01-07T23:00:00Z");
+    assert!(next(&old, &format!("Prices in cents\n{file}"), &options()).contains("mentions cents"));
+    assert!(next(&old, &file.replace("CET", "EST"), &options()).contains("names a time zone"));
 }

@@ -133,3 +133,11 @@ fn a_quantity_makes_a_range_of_a_first_number() {
                     line 4: the row has 2 numbers, and its quantity is 5";
     assert_eq!(read(file, None), expected);
 }
+
+#[test]
+fn a_count_or_a_size_is_no_quantity() {
+    for heading in ["Count", "Size"] {
+        let file = format!("Number,{heading}\n+31205550101,37\n+31205550201,4\n");
+        assert_eq!(read(&file, None), "+31205550101; +31205550201");
+    }
+}
