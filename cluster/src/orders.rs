@@ -200,6 +200,11 @@ impl Cluster {
         self.order_billing(BillingOrder::DeleteStatements(before)).await
     }
 
+    /// Waits until this node has applied all that was committed before the call. `None` if this process was fenced off.
+    pub async fn catch_up(&self) -> Option<()> {
+        self.proposer().ask(Command::Tick).await.map(drop)
+    }
+
     async fn order_billing(&self, order: BillingOrder) -> Option<()> {
         self.proposer().ask(Command::Billing(Box::new(order))).await.map(drop)
     }

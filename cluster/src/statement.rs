@@ -150,6 +150,8 @@ pub struct UsageExtent {
     pub since: WallTime,
     /// The number of CDRs that the cluster had made.
     pub records: u64,
+    /// The number of CDRs that the cluster had when it restored the backup. Their calls were taken out of the sums.
+    pub restored_records: u64,
     /// The start and end of each period of which calls may be missing.
     pub gaps: Vec<(WallTime, WallTime)>,
 }
@@ -173,4 +175,6 @@ pub struct UsageSum {
     pub billed_s: u64,
     /// The price, in millionths.
     pub amount: u64,
+    /// The price of the calls in restored CDRs that are newer than the backup. Its balance has not paid for them.
+    pub unpaid: u64,
 }

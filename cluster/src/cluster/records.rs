@@ -110,6 +110,11 @@ impl Cluster {
         Rollups::from(&self.shared.projection).file_after(seq)
     }
 
+    /// The number up to which this node's files have every CDR that is neither removed nor lost.
+    pub fn cdrs_complete(&self) -> u64 {
+        self.shared.projection.complete()
+    }
+
     /// The number of the last CDR in this node's files.
     pub fn cdrs_written(&self) -> u64 {
         self.shared.projection.durable()

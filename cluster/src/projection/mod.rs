@@ -356,6 +356,12 @@ impl Projection {
         self.lock().durable
     }
 
+    /// Lines up to this number are on disk, unless no other node can supply them.
+    pub(crate) fn complete(&self) -> u64 {
+        let inner = self.lock();
+        inner.durable.min(inner.gaps.complete_after(0))
+    }
+
     /// The number of the last CDR that was applied here.
     pub(crate) fn newest(&self) -> u64 {
         self.lock().last

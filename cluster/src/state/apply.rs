@@ -74,6 +74,7 @@ impl State {
                 if self.version().adopts_records() && self.cdrs.made() == 0 {
                     // The node's files were restored from a backup, and new CDRs follow theirs.
                     self.cdrs = super::cdrs::Cdrs::restored(*up_to);
+                    Bookkeeper::of(self).follow_adoption(*up_to);
                 }
                 self.roster.raise_cdrs_durable(batch.node, self.cdrs.made().min(*up_to));
                 self.cdrs.release(self.cdrs_safe());

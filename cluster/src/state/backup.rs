@@ -307,7 +307,12 @@ impl State {
                 self.billing.take(Part::Journal(tenant.clone(), journal.clone()));
                 Bookkeeper::of(self).note_restored();
             }
-            Kept::Books(row) => Bookkeeper::of(self).put_back(row.clone()),
+            Kept::Books(row) => {
+                let records = self.cdrs.made();
+                let mut bookkeeper = Bookkeeper::of(self);
+                bookkeeper.put_back(row.clone());
+                bookkeeper.follow_adoption(records);
+            }
             Kept::Delivered(sink, seq) => {
                 // Restored CDR files are not delivered a second time.
                 let delivered = self.made_for(sink).min(*seq);

@@ -119,7 +119,9 @@ impl Billing {
                 self.saved_usage = Some(SavedUsage { extent, ..SavedUsage::default() })
             }
             BooksRow::Usage(tenant, sums) => {
-                self.saved_usage.get_or_insert_default().sums.insert(tenant, sums);
+                if let Some(usage) = &mut self.saved_usage {
+                    usage.sums.insert(tenant, sums);
+                }
             }
         }
     }
@@ -369,6 +371,16 @@ impl<'a> Bookkeeper<'a> {
             }
         }
         self.billing.take_books(row);
+    }
+
+    /// Drops the usage of a restored backup if the cluster has adopted `records` CDRs that were not taken out of it. Its
+    /// calls would count twice.
+    pub(super) fn follow_adoption(&mut self, records: u64) {
+        if records > 0
+            && self.billing.saved_usage.take_if(|usage| usage.extent.restored_records == 0).is_some()
+        {
+            self.note_restored();
+        }
     }
 
     fn add_to_history(&mut self, change: &impl Serialize) {

@@ -19,7 +19,9 @@ fn customer(tenant: &str) -> Vec<Resource> {
 /// A cluster with the shop, and the admission of one of its calls that is not applied yet.
 fn lagging_admission() -> (Bench, Admit) {
     let mut bench = Bench::new();
-    bench.apply(vec![Command::RaiseVersion(APPLY_VERSION)]);
+    bench.supports = APPLY_VERSION;
+    bench.boot(2);
+    assert_eq!(bench.apply(vec![Command::RaiseVersion(APPLY_VERSION)]), [cluster::Outcome::Done]);
     let rate = Rate { prefix: "+31".into(), per_minute: UnitPrice(1_000_000_000), ..Rate::default() };
     let rates = vec![rate].into();
     let tariff = Tariff { name: name("retail"), currency: "EUR".to_owned(), rates, ..Tariff::default() };

@@ -14,13 +14,17 @@ use crate::report::Report;
 /// `banyan backup`.
 pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Report) -> Result {
     let mut response = client.open("/v1/backup")?;
-    let lacks_usage = response.headers().get("banyan-usage-since").is_none_or(|since| since == "none");
+    let usage_since = response.headers().get("banyan-usage-since").and_then(|since| since.to_str().ok());
+    let usage_since = usage_since.filter(|since| *since != "none").map(str::to_owned);
     let bytes = response.body_mut().with_config().limit(u64::MAX).read_to_vec();
     let bytes = bytes.map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
     write(path, &bytes).map_err(|error| Failure::No(format!("cannot write {}: {error}", path.display())))?;
     let (file, bytes) = (path.display().to_string(), bytes.len());
     let mut text = format!("{file}: {bytes} bytes");
-    let mut object = json!({"file": file, "bytes": bytes});
+    let mut object = json!({"file": file, "bytes": bytes, "usage_since": usage_since});
+    if let Some(since) = &usage_since {
+        text += &format!(", with the usage since {since}");
+    }
     // The records come second, so that they include all that the file's balances have paid for.
     if let Some(folder) = records {
         let saved = crate::record_backup::save(client, folder)?;
@@ -29,7 +33,7 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
         object["records"] = json!({"added": saved.added, "last_seq": saved.last_seq});
     }
     report.print(&text, &object);
-    if lacks_usage {
+    if usage_since.is_none() {
         eprintln!(
             "warning: the file has no usage, so the statements of open months would have no calls after a restore. A \
              node runs an older program, or this node is still fetching records; its log says so"

@@ -51,7 +51,8 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
     check_same_cluster(client, folder, writer.last.max(summed), last_line.as_deref())?;
 
     // Rollups come first, so that none sums a record that is newer than the folder's last.
-    let (mut lines, end) = Lines::open(client, "usage", summed)?;
+    let mut lines = Lines::open(client, "usage", summed)?;
+    let end = lines.last_seq;
     while let Some(line) = lines.next()? {
         let bytes = serde_json::from_slice::<&str>(line).ok().and_then(|text| STANDARD.decode(text).ok());
         let file = bytes.and_then(RollupFile::read).ok_or_else(|| broken("a usage rollup is damaged"))?;
@@ -63,7 +64,7 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
     let mut added = 0;
     // The newest records reach the node's disk within a second.
     for _ in 0..TRIES {
-        let (mut lines, _) = Lines::open(client, "records", writer.last)?;
+        let mut lines = Lines::open(client, "records", writer.last)?;
         while let Some(line) = lines.next()? {
             let number = RecordFiles::number(line).filter(|number| *number > writer.last);
             writer.push(number.ok_or_else(|| broken("a record is damaged"))?, line).map_err(failed)?;
@@ -71,7 +72,7 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
             progress.inc(1);
         }
         writer.finish().map_err(failed)?;
-        if writer.last.max(summed) >= end {
+        if lines.complete_seq >= end {
             return Ok(Saved { added, last_seq: writer.last.max(summed) });
         }
         std::thread::sleep(PAUSE);
@@ -148,13 +149,13 @@ pub fn restore(args: &RestoreArgs) -> Result {
 /// Refuses a folder whose last record is not the cluster's record of that number.
 fn check_same_cluster(client: &Client, folder: &Path, last: u64, last_line: Option<&[u8]>) -> Result {
     let number = last_line.and_then(RecordFiles::number);
-    let (mut lines, end) = Lines::open(client, "records", number.unwrap_or(last).saturating_sub(1))?;
+    let mut lines = Lines::open(client, "records", number.unwrap_or(last).saturating_sub(1))?;
     let id = |line: &[u8]| serde_json::from_slice::<Value>(line).ok().map(|record| record["id"].clone());
     let differs = match (last_line, lines.next()?) {
         (Some(own), Some(line)) => RecordFiles::number(line) == number && id(line) != id(own),
         _ => false,
     };
-    if differs || end < last {
+    if differs || lines.last_seq < last {
         return Err(Failure::Usage(format!(
             "{} has records of another cluster, or of this one before a restore: use a new folder",
             folder.display()
@@ -241,16 +242,23 @@ impl Writer {
 struct Lines {
     reader: Box<dyn BufRead>,
     line: Vec<u8>,
+    /// The number of the cluster's last record.
+    last_seq: u64,
+    /// The node has the records up to this number, unless they are removed or lost.
+    complete_seq: u64,
 }
 
 impl Lines {
-    /// Also returns the number of the cluster's last record.
-    fn open(client: &Client, what: &str, after: u64) -> Result<(Lines, u64)> {
+    fn open(client: &Client, what: &str, after: u64) -> Result<Lines> {
         let response = client.open(&format!("/v1/backup/{what}?after={after}"))?;
-        let end = response.headers().get("banyan-last-seq").and_then(|end| end.to_str().ok()?.parse().ok());
-        let end = end.ok_or_else(|| broken("it has no Banyan-Last-Seq"))?;
+        let number = |field: &str| {
+            let value = response.headers().get(field).and_then(|value| value.to_str().ok()?.parse().ok());
+            value.ok_or_else(|| broken(&format!("it has no {field}")))
+        };
+        let last_seq = number("banyan-last-seq")?;
+        let complete_seq = number("banyan-complete-seq")?;
         let reader = BufReader::new(response.into_body().into_with_config().limit(u64::MAX).reader());
-        Ok((Lines { reader: Box::new(reader), line: Vec::new() }, end))
+        Ok(Lines { reader: Box::new(reader), line: Vec::new(), last_seq, complete_seq })
     }
 
     fn next(&mut self) -> Result<Option<&[u8]>> {

@@ -49,5 +49,5 @@ impl Reserve {
 /// A peer's allowance is one of this many parts.
 const PARTS: usize = 8;
 const HOUR_US: u64 = 3_600_000_000;
-/// So many peers have displaced each other's messages long since.
+/// The counts start again at this many peers, which bounds their memory.
 const PEERS_MAX: usize = 65_536;

@@ -120,18 +120,26 @@ fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() 
     );
     let listed = parse(&run(&node, "month list -o json"));
     assert_eq!(json!([listed[1]["tenant"], listed[1]["total_minor"]]), json!(["cafe", 200]));
+    assert!(
+        run(&node, "month close 2019-01 --incomplete --tenant cafe --zone Asia/Tokyo").contains("number 3")
+    );
+    assert!(run(&node, "month close 2019-01 --incomplete --zone UTC").contains("number 4"));
+    assert!(
+        run(&node, "month close 2019-02 --incomplete")
+            .contains("cafe@1: its last month was closed in Asia/Tokyo")
+    );
     assert!(run(&node, "month close 2020-01").contains("--incomplete"));
-    assert!(run(&node, "month close 2020-01 --incomplete").contains("numbers 3 to 4"));
+    assert!(run(&node, "month close 2020-01 --incomplete").contains("numbers 6 to 7"));
     assert!(run(&node, &format!("month delete --before {month}")).contains("a year at least"));
-    assert!(run(&node, "month delete --before 2021-01").contains("2 statement(s) deleted"));
+    assert!(run(&node, "month delete --before 2021-01").contains("5 statement(s) deleted"));
     assert!(run(&node, "month close 2020-01 --incomplete").contains("can't be closed again"));
-    assert!(run(&node, "month close 2021-01 --incomplete").contains("numbers 5 to 6"));
+    assert!(run(&node, "month close 2021-01 --incomplete").contains("numbers 8 to 9"));
 
     let token = parse(&run(&node, "token create own --role admin --tenant cafe -o json"));
     let token = format!("--token {}", token["secret"].as_str().unwrap());
     let own = run(&node, &format!("month list -o csv {token}"));
     assert!(own.contains("cafe") && !own.contains("shop"), "{own}");
-    assert!(run(&node, &format!("month close 2021-02 --incomplete {token}")).contains("Forbidden"));
+    assert!(run(&node, &format!("month close 2021-02 --incomplete {token}")).contains("the tenant cafe"));
 }
 
 #[test]
@@ -194,7 +202,7 @@ fn t60_ten_thousand_tenants_are_closed_without_an_election_and_through_the_leade
 
     let address = trio.node(leader).http();
     let order = std::thread::spawn(move || {
-        http::request(address, "POST", "/v1/statements", r#"{"month": "2020-02"}"#)
+        http::request(address, "POST", "/v1/statements", r#"{"month": "2020-02", "limit": 9000}"#)
     });
     let has_passed = |number: usize| {
         get(trio.node(other), &format!("/v1/statements?after={number}&limit=1")).contains("tenant-")
@@ -209,7 +217,7 @@ fn t60_ten_thousand_tenants_are_closed_without_an_election_and_through_the_leade
         said = run(trio.node(other), "month close 2020-02");
         said.contains("closed before")
     });
-    println!("{said}");
+    assert!(said.contains("to 20000") && !said.contains("; 0 closed before"), "{said}");
     let listed = parse(&run(trio.node(other), "month list -o json"));
     let listed = listed.as_array().unwrap();
     assert!(listed.iter().map(|row| row["number"].as_u64().unwrap()).eq(1..=2 * TENANTS as u64));

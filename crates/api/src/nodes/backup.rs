@@ -91,12 +91,13 @@ pub(crate) async fn restore(
     }
 }
 
-/// Refuses a backup whose statements this cluster can't take unchanged.
+/// Refuses a backup whose statements or former rates this cluster can't take unchanged.
 fn check_statements(node: &NodeHandle, backup: &Restore) -> Result<(), Problem> {
     let (version, own) = node.cluster().read(|state| (state.version(), state.statements().clone()));
-    if backup.statements().last_number() > 0 && !version.closes_months() {
+    let has_history = backup.resources().tariffs.values().any(|tariff| tariff.imports.is_some());
+    if (has_history || backup.statements().last_number() > 0) && !version.closes_months() {
         return Err(Problem::upgrade_needed(
-            "a node runs an older program, which can't store the backup's statements: upgrade all nodes first",
+            "a node runs an older program, which can't store the backup's statements or former rates: upgrade all nodes first",
         ));
     }
     if own.conflicts_with(backup.statements()) {

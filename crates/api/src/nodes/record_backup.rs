@@ -47,7 +47,8 @@ pub(crate) async fn usage(
     })
 }
 
-/// Sends pieces until there is none, or they have passed the CDRs that the node has now. A header has their number.
+/// Sends pieces until there is none, or they have passed the CDRs that the node has now. Header fields have their number,
+/// and the number up to which the node is fetching none.
 fn stream(
     node: &NodeHandle,
     after: Option<u64>,
@@ -55,6 +56,7 @@ fn stream(
 ) -> Response {
     let cluster = node.cluster().clone();
     let end = cluster.read(cluster::State::cdrs_made);
+    let complete = cluster.cdrs_complete();
     let pieces = futures::stream::try_unfold(after.unwrap_or(0), move |after| {
         let cluster = cluster.clone();
         async move {
@@ -70,7 +72,7 @@ fn stream(
             })
         }
     });
-    let last = [("banyan-last-seq", end.to_string())];
+    let last = [("banyan-last-seq", end.to_string()), ("banyan-complete-seq", complete.to_string())];
     ([(header::CONTENT_TYPE, "application/x-ndjson")], last, Body::from_stream(pieces)).into_response()
 }
 

@@ -172,6 +172,11 @@ impl Problem {
         Problem::new(Code::InvalidParameter, detail).at(name)
     }
 
+    /// Whether it is a 400 without a code of its own.
+    pub(crate) fn is_bad_request(&self) -> bool {
+        self.code == Code::BadRequest
+    }
+
     /// The same problem, for a value that stands in the body and not in the query.
     pub(crate) fn in_body(self) -> Problem {
         if self.code == Code::InvalidParameter { Problem { code: Code::InvalidField, ..self } } else { self }

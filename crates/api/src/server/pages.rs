@@ -53,6 +53,7 @@ const FILES: &[(&str, &str)] = files! {
     "console/parts/resources.js"
     "console/parts/section.js"
     "console/parts/table.js"
+    "console/parts/unknown-prices.js"
     "console/style/base.css"
     "console/style/flows.css"
     "console/style/forms.css"

@@ -41,7 +41,7 @@ declare namespace Api {
     [group: string]: unknown; calls: number; answered: number; duration_ms: number; billed_s: number;
     amount: Maybe<string>; currency: Maybe<string>; cost: Maybe<string>; cost_currency: Maybe<string>;
     cost_billed_s: Maybe<number>; margin: Maybe<string>; attempts: Maybe<number>; asr: Maybe<number>;
-    acd_s: Maybe<number>; pdd_ms: Maybe<number>; mos: Maybe<number>;
+    acd_s: Maybe<number>; pdd_ms: Maybe<number>; mos: Maybe<number>; unrated: number; uncosted: Maybe<number>;
   }
   interface Payment { id: string; amount: string; at: string }
   interface Balance {
@@ -62,7 +62,7 @@ declare namespace Api {
     tenant: string; display_name: Maybe<string>; month: string; provisional: boolean; complete_since: Maybe<string>;
     fees: { item: string; tariff: string; monthly: string; days: number; amount: string; currency: string }[];
     usage: {
-      destination: Maybe<string>; direction: string; calls: number; billed_s: number; amount: Maybe<string>;
+      destination: Maybe<string>; direction: string; calls: number; unrated: number; billed_s: number; amount: Maybe<string>;
       currency: Maybe<string>;
     }[];
     payments: { id: string; date: string; amount: string; currency: string }[];

@@ -45,7 +45,7 @@ impl Floods {
 const PERIOD: Duration = Duration::from_millis(500);
 /// A tenant's share is one of this many parts.
 const PARTS: u32 = 10;
-/// So few calls are no flood.
+/// A tenant with at most this many recent calls is never shed first.
 const CALLS_MIN: u32 = 20;
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod calls;
 mod pauses;
+mod statements;
 mod succession;
 
 use std::time::Duration;

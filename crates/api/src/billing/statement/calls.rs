@@ -68,7 +68,7 @@ fn is_complete(calls: &[StatementCall], statement: &Statement) -> bool {
         }
     }
     let listed = |currency: &str| Money(sums.get(currency).copied().unwrap_or(0));
-    !calls.is_empty()
+    calls.len() as u64 >= statement.usage.iter().map(|usage| usage.calls).sum()
         && statement.totals.iter().all(|total| Money::parse(&total.calls) == Some(listed(&total.currency)))
 }
 

@@ -81,8 +81,11 @@ pub(crate) async fn close(
     JsonBody(order): JsonBody<CloseMonth>,
 ) -> Result<Json<MonthClosed>, Problem> {
     closed::check_version(&node).await?;
+    let now = node.wall();
+    // A node that lags behind, or is cut off, would store outdated figures for good.
+    decided(node.cluster().catch_up()).await?.ok_or_else(fenced)?;
     let statements = node.cluster().read(|state| state.statements().clone());
-    let terms = Arc::new(Terms::read(&order, &statements, node.wall())?);
+    let terms = Arc::new(Terms::read(&order, &statements, now)?);
     let mut result = MonthClosed::default();
     let tenants = select(&node, &order, &statements, &terms.month.label(), &mut result)?;
     if tenants.is_empty() {
@@ -203,6 +206,8 @@ struct Terms {
     allows_incomplete: bool,
     /// Whether a deleted tenant without fees, calls and payments gets no statement.
     skips_idle: bool,
+    /// The statements so far, unless the order names the zone. A tenant's zone changes only if it does.
+    earlier: Option<Statements>,
     now: WallTime,
 }
 
@@ -255,6 +260,7 @@ impl Terms {
             lists_calls: order.calls,
             allows_incomplete: order.incomplete,
             skips_idle: order.tenant.is_none(),
+            earlier: order.zone.is_none().then(|| statements.clone()),
             now,
         })
     }
@@ -276,6 +282,12 @@ impl Terms {
             }
             let mut refuse =
                 |reason| drafts.refused.push(TenantNotClosed { tenant_id: account.id().to_string(), reason });
+            let previous =
+                self.earlier.as_ref().and_then(|all| all.get(account.id(), &self.month.previous_label()));
+            if let Some(previous) = previous.filter(|previous| previous.zone != self.month.zone()) {
+                refuse(format!("its last month was closed in {}: name the zone with --zone", previous.zone));
+                continue;
+            }
             if let Some(since) = &statement.complete_since
                 && !self.allows_incomplete
             {

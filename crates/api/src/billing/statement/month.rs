@@ -135,6 +135,11 @@ impl Month {
         self.calendar.label(Unit::Month, self.times.start)
     }
 
+    /// The month before it, in the same form.
+    pub(super) fn previous_label(&self) -> String {
+        self.calendar.label(Unit::Month, WallTime(self.times.start.0 - 1))
+    }
+
     pub(super) fn zone(&self) -> &str {
         self.calendar.name()
     }
@@ -233,8 +238,14 @@ impl Month {
                 account.payments().into_iter().filter(|(of, it)| *of == currency && times.contains(&it.at));
             payments.map(|(_, it)| i128::from(it.amount.0)).sum()
         };
+        let later = account
+            .saved
+            .iter()
+            .filter(|sum| sum.period >= self.times.end && sum.currency.as_deref() == Some(currency));
+        let unpaid: i128 = later.map(|sum| i128::from(sum.unpaid)).sum();
         let closing = i128::from(account.balance.money.0) - paid(self.times.end..WallTime(i64::MAX))
-            + calls(self.times.end);
+            + calls(self.times.end)
+            - unpaid;
         let (paid, calls) = (paid(self.times.clone()), calls(self.times.start));
         Some(StatementBalance {
             currency: currency.to_owned(),

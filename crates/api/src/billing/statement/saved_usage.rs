@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::{
     Dimension, Figures, SavedUsage, State, UsageExtent, UsageQuery, UsageReport, UsageRow, UsageSum,
@@ -12,6 +13,7 @@ use trunk::{Name, TenantId};
 
 use crate::billing::usage::{Calendar, Queries, Unit};
 use crate::problem::Problem;
+use crate::resources::{decided, fenced};
 
 /// The state to back up, and the usage of exactly the CDRs that it had made. There is none if this node can't sum them.
 pub(crate) async fn for_backup(node: &NodeHandle, queries: &Queries) -> (State, Option<SavedUsage>) {
@@ -28,13 +30,18 @@ pub(crate) async fn for_backup(node: &NodeHandle, queries: &Queries) -> (State, 
                 gaps.extend(report.complete_since.map(|at| (BEGINNING, at.min(now))));
                 gaps.push((now, WallTime(i64::MAX)));
                 let mut usage = inherited.unwrap_or_default();
-                usage.extent = UsageExtent { since, records, gaps };
+                usage.extent = UsageExtent { since, records, restored_records: 0, gaps };
                 for (tenant, sums) in by_tenant(report) {
                     Arc::make_mut(usage.sums.entry(tenant).or_default()).extend(sums);
                 }
                 return (state, Some(usage));
             }
-            Err(problem) => tracing::warn!(?problem, "a backup gets no usage since {}", since.to_rfc3339()),
+            Err(problem) => {
+                tracing::warn!(?problem, "a backup gets no usage since {}", since.to_rfc3339());
+                if !problem.is_bad_request() {
+                    break;
+                }
+            }
         }
     }
     (node.cluster().read(State::at_rest), None)
@@ -46,14 +53,28 @@ pub(crate) async fn prepare_restore(
     queries: &Queries,
     usage: &mut SavedUsage,
 ) -> Result<(), Problem> {
+    if usage.extent.records > 0 {
+        await_adoption(node).await?;
+    }
     let ((), records, report) = queries.run(node, query(usage.extent.since), |_| ()).await?;
+    usage.extent.restored_records = records;
     if records < usage.extent.records {
         usage.extent.gaps.push((BEGINNING, usage.extent.since));
     }
     for (tenant, present) in by_tenant(report) {
-        if let Some(saved) = usage.sums.get_mut(&tenant) {
-            subtract(Arc::make_mut(saved), present);
+        subtract(Arc::make_mut(usage.sums.entry(tenant).or_default()), present);
+    }
+    Ok(())
+}
+
+/// Gives a node with restored CDR files the time to report them, which it does within a second of its start.
+async fn await_adoption(node: &NodeHandle) -> Result<(), Problem> {
+    for _ in 0..ADOPTION_PAUSES {
+        decided(node.cluster().catch_up()).await?.ok_or_else(fenced)?;
+        if node.cluster().read(State::cdrs_made) > 0 {
+            break;
         }
+        tokio::time::sleep(ADOPTION_PAUSE).await;
     }
     Ok(())
 }
@@ -114,6 +135,7 @@ fn by_tenant(report: UsageReport) -> BTreeMap<Name, Vec<UsageSum>> {
             unrated,
             billed_s,
             amount,
+            unpaid: 0,
         });
     }
     all
@@ -129,8 +151,19 @@ fn subtract(saved: &mut Vec<UsageSum>, present: Vec<UsageSum>) {
             sum.answered = sum.answered.saturating_sub(known.answered);
             sum.unrated = sum.unrated.saturating_sub(known.unrated);
             sum.billed_s = sum.billed_s.saturating_sub(known.billed_s);
+            sum.unpaid = sum.unpaid.saturating_add(known.amount.saturating_sub(sum.amount));
             sum.amount = sum.amount.saturating_sub(known.amount);
         }
+    }
+    for newer in present.into_values() {
+        saved.push(UsageSum {
+            answered: 0,
+            unrated: 0,
+            billed_s: 0,
+            amount: 0,
+            unpaid: newer.amount,
+            ..newer
+        });
     }
     saved.retain(|sum| sum.answered > 0 || sum.currency.is_some());
 }
@@ -138,6 +171,8 @@ fn subtract(saved: &mut Vec<UsageSum>, present: Vec<UsageSum>) {
 const BEGINNING: WallTime = WallTime(i64::MIN);
 /// The months before the current one whose usage a backup has.
 const MONTHS_BACK: u8 = 2;
+const ADOPTION_PAUSE: Duration = Duration::from_millis(250);
+const ADOPTION_PAUSES: u32 = 8;
 const ROWS_MAX: usize = 500_000;
 /// Time zones are up to 14 hours ahead of UTC, and up to 12 behind.
 const EAST_MS: i64 = 14 * 3_600_000;
@@ -146,6 +181,25 @@ const WEST_MS: i64 = 12 * 3_600_000;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn restored_records_count_once_and_those_after_the_backup_are_unpaid() {
+        let sum = |destination: &str, answered, amount| UsageSum {
+            period: WallTime(0),
+            direction: None,
+            destination: Some(destination.to_owned()),
+            currency: Some("EUR".to_owned()),
+            answered,
+            unrated: 0,
+            billed_s: 0,
+            amount,
+            unpaid: 0,
+        };
+        let mut saved = vec![sum("older files", 3, 30), sum("newer files", 3, 30)];
+        subtract(&mut saved, vec![sum("older files", 1, 10), sum("newer files", 4, 40), sum("new", 1, 7)]);
+        let left: Vec<_> = saved.iter().map(|sum| (sum.answered, sum.amount, sum.unpaid)).collect();
+        assert_eq!(left, [(2, 20, 0), (0, 0, 10), (0, 0, 7)]);
+    }
 
     /// Kiritimati is 14 hours ahead of UTC, and Etc/GMT+12 is 12 behind.
     #[test]

@@ -41,7 +41,7 @@ async function askToClose({ tenant, month, zone }) {
       { key: "calls", label: "List each call", type: "checkbox" },
       { key: "incomplete", label: "Close it although entries may be missing", type: "checkbox", folded: "After a restore" },
     ],
-    submit: (values) => close({ ...values, tenant, calls: !!values.calls, incomplete: !!values.incomplete }, progress),
+    submit: (values) => close({ ...values, tenant, zone: zone || values.zone !== last.zone ? values.zone : undefined, calls: !!values.calls, incomplete: !!values.incomplete }, progress),
   });
   if (count !== null) toast(count === 1 ? "1 statement is stored." : `${figure(count)} statements are stored.`);
   redraw();

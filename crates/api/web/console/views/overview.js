@@ -10,6 +10,7 @@ import { history, periodLinks, periodOf } from "../parts/periods.js";
 import { named } from "../parts/resources.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
+import { unknownPrices } from "../parts/unknown-prices.js";
 
 /** @param {Page} page */
 export default async function view(page) {
@@ -63,7 +64,7 @@ function charts(bars) {
     const of = (title, key) => draw(title, (rows) => sum(rows, (it) => (it.currency === currency ? it[key] : 0)), (it) => figure(it, currency, 2));
     return isProvider() ? [of("Revenue", "amount"), of("Margin", "margin")] : of("Charges", "amount");
   });
-  return el(
+  const grid = el(
     "div",
     { class: isProvider() ? "charts" : "charts even" },
     draw("Calls", (rows) => sum(rows, (it) => it.calls), figure),
@@ -71,6 +72,7 @@ function charts(bars) {
     draw("Minutes", (rows) => sum(rows, (it) => it.duration_ms) / 60_000, (it) => figure(it, "min", 1)),
     money,
   );
+  return [grid, unknownPrices(all)];
 }
 
 /** @param {Api.Overview["busiest"]} rows */

@@ -9,6 +9,7 @@ import { filters } from "../parts/list.js";
 import { closeButton, monthChoices } from "../parts/month.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
+import { unknownPrices } from "../parts/unknown-prices.js";
 
 /** @param {Page} page */
 export default async function view(page) {
@@ -45,6 +46,7 @@ function statement({ number, provisional, complete_since, totals, fees, usage, p
   return [
     provisional && notice("note", "Provisional: the month is not over."),
     complete_since && notice("note", "Entries before ", time(complete_since), " may be missing."),
+    unknownPrices(usage),
     el("div", { class: "tiles" }, sums, balance && tile("Closing balance", money(balance.closing, balance.currency))),
     usage.length > 0 && card("Calls", table("Calls", usage, [
       ["Destination", (it) => it.destination ?? "Other", "text"],

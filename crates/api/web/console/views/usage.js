@@ -8,6 +8,7 @@ import { filters } from "../parts/list.js";
 import { customerFilter, named } from "../parts/resources.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
+import { unknownPrices } from "../parts/unknown-prices.js";
 
 const ROWS_MAX = 100;
 
@@ -22,7 +23,7 @@ export default function view(page) {
     if (!items.length) return empty("No call has ended in this period.");
     if (by === "day" || by === "month") items.sort((a, b) => String(a[by]).localeCompare(String(b[by])));
     const name = (/** @type {Api.Usage} */ it) => /** @type {Maybe<string>} */ (it[by]);
-    return table("Usage", items, [
+    const sums = table("Usage", items, [
       [groups[by] ?? by, (it) => (["tenant", "gateway", "trunk"].includes(by) ? named(`${by}s`, name(it)) : name(it)) ?? "none"],
       ["Calls", (it) => figure(it.calls), "number"],
       ["ASR", (it) => figure(it.asr, "%", 1), "number wide"],
@@ -32,6 +33,7 @@ export default function view(page) {
       provider && ["Cost", (it) => rounded(it.cost, it.cost_currency), "number wide"],
       provider && ["Margin", (it) => rounded(it.margin, it.currency), "number"],
     ]);
+    return [unknownPrices(items), sums];
   };
   const exportAll = workButton("Export CSV", async () => save("usage.csv", csv((await get("usage", wanted)).items)));
   return [
