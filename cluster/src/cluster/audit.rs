@@ -47,6 +47,12 @@ impl Shared {
     pub(super) fn tend_audit_files(&self, now: WallTime, retention: Retention) -> bool {
         let files = self.replica.audit_files();
         let safe = self.replica.read(|state| state.audit_safe().max(state.audit_dropped()));
+        // Only entries that two nodes have reported can expire, and few entries cause no report by themselves.
+        let durable = files.durable();
+        if retention.age.is_some() && self.replica.read(|state| state.lacks_audit_report(self.node, durable))
+        {
+            self.report_audit_files(durable);
+        }
         let is_removing = files.remove_old(now, safe, retention);
         files.index_next() || is_removing
     }
@@ -63,9 +69,13 @@ impl Shared {
             self.raft.ask_audit(NodeId(node), span);
         }
         let durable = files.durable();
-        if self.replica.read(|state| state.wants_audit_report(self.node, durable))
-            && self.proposer.backlog().commands < super::REPORT_MAX
-        {
+        if self.replica.read(|state| state.wants_audit_report(self.node, durable)) {
+            self.report_audit_files(durable);
+        }
+    }
+
+    fn report_audit_files(&self, durable: u64) {
+        if self.proposer.backlog().commands < super::REPORT_MAX {
             self.proposer.tell(Command::Access(Box::new(AccessOrder::AuditDurable(durable))), Urgency::Lazy);
         }
     }

@@ -135,7 +135,7 @@ impl AuditLog {
         }
     }
 
-    fn durable_at(&self, node: NodeId) -> u64 {
+    pub(super) fn durable_at(&self, node: NodeId) -> u64 {
         self.durable.get(&node).copied().unwrap_or(0)
     }
 

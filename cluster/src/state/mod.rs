@@ -441,6 +441,11 @@ impl State {
         self.version().keeps_audit_files() && self.audit.wants_report(node, durable)
     }
 
+    /// Whether a node that has written the entries up to `durable` has not reported all of them.
+    pub(crate) fn lacks_audit_report(&self, node: NodeId, durable: u64) -> bool {
+        self.version().keeps_audit_files() && durable.min(self.audit.made()) > self.audit.durable_at(node)
+    }
+
     /// A tenant's balance.
     pub fn balance(&self, tenant: &Name) -> Option<&Balance> {
         self.balances.get(tenant)

@@ -181,6 +181,24 @@ fn retention_removes_the_files_of_old_entries() {
 }
 
 #[test]
+fn retention_removes_a_few_old_entries_too() {
+    virtually(|| async {
+        let nodes = found(cluster::APPLY_VERSION, 1).await;
+        let node = nodes.node(1);
+        note(node, 1..=3, "shop").await;
+        pause(600).await;
+        assert_eq!(all(node), [1, 2, 3]);
+        for _ in 0..4 {
+            node.tend_cdrs(Retention { age: Some(Duration::from_secs(86_400)), bytes: None });
+            pause(600).await;
+        }
+        note(node, 4..=4, "shop").await;
+        pause(600).await;
+        assert_eq!(all(node), [4]);
+    });
+}
+
+#[test]
 fn entries_stay_in_the_state_and_its_snapshots_until_two_nodes_have_written_them() {
     let mut crew = Crew::empty(3, &[]);
     assert_eq!(crew.say(1, Command::RaiseVersion(16)), Outcome::Done);

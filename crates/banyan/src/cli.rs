@@ -245,7 +245,7 @@ pub enum Command {
         after_help = "Examples:\n  banyan plan --calls-per-week 100000\n  banyan plan --seats 5000 --cores 8"
     )]
     Plan(PlanArgs),
-    /// Rate old call detail records by today's tariffs, and print those that would cost something else
+    /// Rate old call detail records again, and print those that would cost something else
     #[command(
         after_help = "Examples:\n  banyan rate --since 2026-11-01\n  banyan rate --since 2026-11-01 --until 2026-12-01 \
         --file tariffs-2027.toml -o csv\n\nNothing is changed. Each call is priced by the tariff that its record names, \

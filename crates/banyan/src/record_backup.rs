@@ -140,7 +140,7 @@ pub fn restore(args: &RestoreArgs) -> Result {
     backup::write(&data_dir.join(name), text.as_bytes()).map_err(target)?;
     progress.finish_and_clear();
     args.report.print(
-        &format!("{count} record(s) copied, up to seq {last}. Start this node before the others, then run `banyan restore`."),
+        &format!("{count} record(s) copied, up to seq {last}. Start this node before the others, then run `banyan restore`.\nA sink that has got later records needs another table or directory."),
         &json!({"records": count, "last_seq": last}),
     );
     Ok(())

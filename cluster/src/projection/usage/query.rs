@@ -58,7 +58,7 @@ pub enum UsageError {
     Behind,
     /// A bound lies inside a quarter-hour whose CDRs are gone.
     #[error(
-        "the records around that time are deleted, and their sums are by quarter-hour: use :00, :15, :30 or :45"
+        "the records around that time are deleted, and their sums are by quarter-hour: use :00, :15, :30 or :45, and `quarter` in place of `minute`"
     )]
     Inexact,
     /// The answer is too large.
