@@ -157,7 +157,11 @@ pub const ALL: &[KnownFailure] = &[
         name: "short-bill-after-clock-jump",
         plans: &["short-bill-after-clock-jump"],
         invariant: "I-71",
-        texts: &["a wrong duration is billed", "300, 14.2|640, 31.|460, 22.2", "for 27.3|for 33.|for 25.8"],
+        texts: &[
+            "a wrong duration is billed",
+            "300, 14.2|640, 31.|460, 22.2|420, 20.3",
+            "for 27.3|for 33.|for 25.8|for 23.9",
+        ],
         circumstances: &["wrong-clock", "cluster-changed"],
         faults: &[Kind::ClockJump],
     },
