@@ -155,7 +155,7 @@ impl TenantAlert {
     }
 }
 
-/// What the leader has observed, or an operator has ordered. Since version 14.
+/// A change of journals, alerts or statements. Since version 14.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BillingOrder {
     /// From this day on, the tenants with these [keys](trunk::TenantId::key) have these holdings.

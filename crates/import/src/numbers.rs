@@ -121,7 +121,7 @@ struct RowReader<'a> {
     default: Option<&'a Name>,
     /// The number, its trunk and customer, the end of its range, its country, country code and area code.
     own: [Option<usize>; 7],
-    /// The column that says how many consecutive numbers a row stands for.
+    /// The column with the count of consecutive numbers in a row.
     quantity: Option<usize>,
     settings: Vec<(&'a str, usize)>,
 }

@@ -54,7 +54,7 @@ pub struct Deck {
     pub(crate) options: Option<DeckOptions>,
 }
 
-/// What a deck is read for.
+/// The tariff that a deck is imported into, and the time of the import.
 #[derive(Debug, Clone, Copy)]
 pub struct Target<'a> {
     /// The tariff that gets the rates, if it exists.

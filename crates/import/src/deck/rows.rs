@@ -114,7 +114,7 @@ impl<'a> RowReader<'a> {
         Ok(())
     }
 
-    /// The deck, and what its table says about its prices.
+    /// The deck, with the price information from its table.
     pub(super) fn finish(self) -> Result<(Deck, Findings)> {
         self.room?;
         Ok((self.deck, self.prices.finish()))

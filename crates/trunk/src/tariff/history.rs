@@ -17,7 +17,7 @@ pub struct RateHistory {
     /// When the present rates without a date were imported: their prefix, direction and origins, with `effective_from`.
     #[serde(index = 2)]
     pub starts: Rates,
-    /// The rates before this time are no longer known.
+    /// The rates before this time are unknown.
     #[serde(index = 3, skip_serializing_if = "Option::is_none")]
     pub known_from: Option<WallTime>,
 }
