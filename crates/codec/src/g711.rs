@@ -16,10 +16,29 @@ pub fn encode(law: Law, sample: i16) -> u8 {
 /// Decodes an octet to a linear sample.
 #[inline]
 pub fn decode(law: Law, octet: u8) -> i16 {
-    match law {
-        Law::A => from_a_law(octet),
-        Law::Mu => from_mu_law(octet),
+    let samples = match law {
+        Law::A => &A_LAW_SAMPLES,
+        Law::Mu => &MU_LAW_SAMPLES,
+    };
+    samples.get(usize::from(octet)).copied().unwrap_or_default()
+}
+
+static A_LAW_SAMPLES: [i16; 256] = samples(Law::A);
+static MU_LAW_SAMPLES: [i16; 256] = samples(Law::Mu);
+
+/// The sample of each octet.
+#[expect(clippy::indexing_slicing, reason = "evaluated at compile time")]
+const fn samples(law: Law) -> [i16; 256] {
+    let mut samples = [0; 256];
+    let mut octet = 0;
+    while octet < samples.len() {
+        samples[octet] = match law {
+            Law::A => from_a_law(octet as u8),
+            Law::Mu => from_mu_law(octet as u8),
+        };
+        octet += 1;
     }
+    samples
 }
 
 /// The octet of the other law for each octet of this one.
@@ -40,9 +59,9 @@ fn to_a_law(sample: i16) -> u8 {
     (sign | segment << 4 | step as u8) ^ 0x55
 }
 
-fn from_a_law(octet: u8) -> i16 {
+const fn from_a_law(octet: u8) -> i16 {
     let code = octet ^ 0x55;
-    let (segment, step) = (code >> 4 & 7, i16::from(code & 0xF) << 4 | 8);
+    let (segment, step) = (code >> 4 & 7, ((code & 0xF) as i16) << 4 | 8);
     let size = if segment == 0 { step } else { (step | 0x100) << (segment - 1) };
     if code & 0x80 == 0 { -size } else { size }
 }
@@ -55,9 +74,9 @@ fn to_mu_law(sample: i16) -> u8 {
     !(sign | segment << 4 | (size >> (segment + 3) & 0xF) as u8)
 }
 
-fn from_mu_law(octet: u8) -> i16 {
+const fn from_mu_law(octet: u8) -> i16 {
     let code = !octet;
-    let size = ((u16::from(code & 0xF) << 3 | 0x84) << (code >> 4 & 7)) - MU_BIAS;
+    let size = ((((code & 0xF) as u16) << 3 | 0x84) << (code >> 4 & 7)) - MU_BIAS;
     let size = size as i16;
     if code & 0x80 == 0 { size } else { -size }
 }

@@ -68,7 +68,7 @@ impl Services {
 
     /// Puts a file with these samples of 8 kHz into the prompts folder of all nodes.
     pub fn put_prompt(&self, name: &str, samples: Vec<i16>) {
-        lock(&self.prompts).insert(name.to_owned(), samples.into());
+        lock(&self.prompts).insert(name.to_owned(), Prompt::new(&samples));
     }
 
     /// Sets the body that a GET or POST of a URL returns, or the content of a file. Other URLs answer 404.

@@ -3,6 +3,7 @@
 mod digit_receiver;
 mod latch;
 mod player;
+mod prompt;
 mod rebinding;
 mod silence;
 mod source_port;
@@ -11,7 +12,7 @@ mod statistics;
 mod udp;
 
 pub(crate) use player::Player;
-pub use player::Prompt;
+pub use prompt::Prompt;
 pub(crate) use udp::UdpEndpoint;
 
 /// Identifies an endpoint within its stream.

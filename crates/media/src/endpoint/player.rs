@@ -1,19 +1,15 @@
 //! The player: an endpoint that generates RTP (prompts, ringback, silence) and detects DTMF in the RTP that it receives.
 
-use std::f32::consts::TAU;
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::{AudioFormat, RelaySide, Sound, Speech};
 use machine::Instant;
 
+use super::Prompt;
 use super::digit_receiver::DigitReceiver;
 use crate::packet::RtpHeader;
 use crate::wave::RATE;
 use codec::encode;
-
-/// The samples of an audio file.
-pub type Prompt = Arc<[i16]>;
 
 /// A packet holds 20 ms of audio (RFC 3551 §4.2).
 const PACKET: Duration = Duration::from_millis(20);
@@ -119,7 +115,7 @@ impl Player {
 
     /// The number of the prompt that has just finished, and whether it had any audio.
     pub fn poll_finished(&mut self) -> Option<(u32, bool)> {
-        let length = self.prompt.as_ref().map_or(0, |prompt| prompt.len());
+        let length = self.prompt.as_ref().map_or(0, Prompt::length);
         let is_prompt = matches!(self.speech.sound, Sound::Prompt { .. });
         let is_over = is_prompt && !self.is_loading && !self.is_end_reported && self.position >= length;
         self.is_end_reported |= is_over;
@@ -144,48 +140,44 @@ impl Player {
         let [c0, c1, c2, c3] = header.ssrc.to_be_bytes();
         let marker = u8::from(std::mem::take(&mut self.is_marked)) << 7;
         *head = [0x80, marker | header.payload, s0, s1, t0, t1, t2, t3, c0, c1, c2, c3];
-        for (position, octet) in (self.position..).zip(rest.get_mut(..SAMPLES)?) {
-            *octet = encode(self.speech.law, self.sample(position));
-        }
+        self.fill(rest.get_mut(..SAMPLES)?);
         self.position += SAMPLES;
         self.sequence = self.sequence.wrapping_add(1);
         self.timestamp = self.timestamp.wrapping_add(SAMPLES as u32);
         Some((header, head.len() + SAMPLES))
     }
 
-    fn sample(&self, position: usize) -> i16 {
-        match self.speech.sound {
-            Sound::Silence => 0,
-            Sound::Ringing => ringing(position),
-            Sound::Music { .. } => match self.prompt.as_ref().filter(|it| !it.is_empty()) {
-                Some(music) => music.get(position % music.len()).copied().unwrap_or(0),
-                None if self.is_loading => 0,
-                None => ringing(position),
-            },
-            Sound::Prompt { .. } => {
-                self.prompt.as_ref().and_then(|it| it.get(position)).copied().unwrap_or(0)
+    fn fill(&self, payload: &mut [u8]) {
+        let (law, position) = (self.speech.law, self.position);
+        match (&self.speech.sound, &self.prompt) {
+            (Sound::Prompt { .. }, Some(prompt)) => prompt.copy_once(law, position, payload),
+            (Sound::Music { .. }, Some(music)) if music.length() > 0 => {
+                music.copy_repeated(law, position, payload)
             }
+            // Music that can't be played is replaced by the ringing tone.
+            (Sound::Music { .. }, _) if !self.is_loading => {
+                Prompt::ringing().copy_repeated(law, position, payload)
+            }
+            (Sound::Ringing, _) => Prompt::ringing().copy_repeated(law, position, payload),
+            (Sound::Silence | Sound::Prompt { .. } | Sound::Music { .. }, _) => payload.fill(encode(law, 0)),
         }
     }
 
     /// Takes a packet from the side that is played to, and returns the digit that begins in it.
     pub fn detect(&mut self, now: Instant, header: &RtpHeader, payload: &[u8]) -> Option<char> {
+        // No step takes digits from a caller who waits, and the search for tones is half of what that caller costs.
+        let is_waiting = matches!(self.speech.sound, Sound::Music { .. } | Sound::Ringing);
+        if is_waiting && self.speech.events != Some(header.payload) {
+            return None;
+        }
         self.digits.detect(now, self.speech.events, header, payload)
     }
 }
 
-/// 425 Hz for one second of five (ETSI TR 101 041-2), at about -16 dBm0.
-fn ringing(position: usize) -> i16 {
-    if position % (5 * RATE as usize) >= RATE as usize {
-        return 0;
-    }
-    // In 8,000 samples there are 425 whole waves.
-    let angle = TAU * (position * 425 % RATE as usize) as f32 / RATE as f32;
-    (3_600.0 * angle.sin()) as i16
-}
-
 #[cfg(test)]
 mod tests {
+    use std::f32::consts::TAU;
+
     use env::Law;
 
     use super::*;
@@ -220,7 +212,7 @@ mod tests {
 
     fn playing(number: u32, from_ms: u64, samples: &[i16]) -> Player {
         let mut player = Player::new(at(0), speech(number, prompt(from_ms)));
-        player.load(number, Some(samples.into()));
+        player.load(number, Some(Prompt::new(samples)));
         player
     }
 
@@ -250,9 +242,9 @@ mod tests {
     fn an_outdated_playback_is_ignored() {
         let mut player = Player::new(at(0), speech(2, prompt(0)));
         player.change(at(0), speech(1, Sound::Ringing));
-        player.load(1, Some(vec![-8; 160].into()));
+        player.load(1, Some(Prompt::new(&[-8; 160])));
         assert_eq!(next_packet(&mut player, 0).unwrap().2, 0xD5);
-        player.load(2, Some(vec![264; 320].into()));
+        player.load(2, Some(Prompt::new(&[264; 320])));
         assert_eq!(next_packet(&mut player, 20).unwrap().2, 0xC5);
         player.change(at(0), speech(3, Sound::Silence));
         assert_eq!((next_packet(&mut player, 40).unwrap().2, player.poll_finished()), (0xD5, None));
@@ -316,5 +308,9 @@ mod tests {
             digits
         };
         assert_eq!((detected(false), detected(true)), (vec!['5'], vec!['5']));
+
+        let mut waiting = Player::new(at(0), speech(1, Sound::Ringing));
+        let header = RtpHeader { payload: 8, sequence: 0, timestamp: 0, ssrc: 9 };
+        assert_eq!(octets.chunks(160).find_map(|packet| waiting.detect(at(0), &header, packet)), None);
     }
 }

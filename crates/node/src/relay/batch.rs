@@ -4,6 +4,7 @@
 //! A thread that holds such locks never waits for another session.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::MutexGuard;
 
 use machine::Instant;
@@ -24,23 +25,47 @@ type Buffer = [u8; PACKET_MAX + GROWTH_MAX];
 pub(super) struct Batch {
     ring: Ring,
     buffers: Vec<Buffer>,
-    spare: Vec<u8>,
+    generated: Generated,
 }
 
 impl Batch {
     pub fn new(ring: Ring) -> Batch {
         let buffers = vec![[0; _]; BATCH_MAX];
-        Batch { ring, buffers, spare: vec![0; size_of::<Buffer>()] }
+        let generated =
+            Generated { spare: vec![0; size_of::<Buffer>()], bytes: Vec::new(), packets: Vec::new() };
+        Batch { ring, buffers, generated }
     }
 
-    /// The ring and a buffer, for a packet that is generated.
-    pub fn single(&mut self) -> (&mut Ring, &mut [u8]) {
-        (&mut self.ring, &mut self.spare)
+    /// Sends the packets of these streams' players and processors that are due. Calls `stopped` with the index of each stream that
+    /// has neither.
+    pub fn play(
+        &mut self,
+        now: Instant,
+        shared: &Shared,
+        streams: &[Open<'_>],
+        mut stopped: impl FnMut(usize),
+    ) {
+        let Batch { ring, generated, .. } = self;
+        let mut locks = Vec::with_capacity(streams.len());
+        for (index, stream) in streams.iter().enumerate() {
+            let mut locked = stream.session().try_lock().ok().unwrap_or_else(|| {
+                generated.send(ring, |index| &streams[index]);
+                locks.clear();
+                lock(stream.session())
+            });
+            let step = stream.step(now, shared);
+            let (buffer, keep) = generated.collect(index);
+            if !locked.as_mut().is_some_and(|session| step.play(session, buffer, keep)) {
+                stopped(index);
+            }
+            locks.push(locked);
+        }
+        generated.send(ring, |index| &streams[index]);
     }
 
     /// Relays one packet of each socket, up to [`BATCH_MAX`]; false if none had one. Sockets of one stream should be neighbours.
     pub fn relay(&mut self, now: Instant, shared: &Shared, sockets: &[(Open<'_>, SocketId)]) -> bool {
-        let Batch { ring, buffers, spare } = self;
+        let Batch { ring, buffers, generated } = self;
         let requests = sockets.iter().zip(buffers.iter_mut()).map(|((stream, which), buffer)| {
             let (socket, peer) = stream.socket(*which);
             (socket, peer, buffer.split_at_mut(PACKET_MAX).0)
@@ -52,12 +77,12 @@ impl Batch {
         for (((stream, which), buffer), received) in sockets.iter().zip(buffers).zip(received) {
             let Some(received) = received.filter(|(_, length)| *length <= PACKET_MAX) else { continue };
             if !pending.try_lock(stream) {
-                pending.send(ring, spare);
+                pending.send(ring, generated);
                 pending.sessions.push((stream, lock(stream.session())));
             }
             pending.judge(*which, received, buffer);
         }
-        pending.send(ring, spare);
+        pending.send(ring, generated);
         received.iter().any(Option::is_some)
     }
 }
@@ -99,13 +124,45 @@ impl<'a> Pending<'a> {
     }
 
     /// Sends the packets, then what processors have generated, and unlocks the sessions.
-    fn send(&mut self, ring: &mut Ring, spare: &mut [u8]) {
+    fn send(&mut self, ring: &mut Ring, generated: &mut Generated) {
         ring.send(self.packets.drain(..).map(|(stream, transmit, packet)| stream.datagram(transmit, packet)));
-        for (stream, mut session) in self.sessions.drain(..) {
+        for (index, (stream, session)) in self.sessions.iter_mut().enumerate() {
             if let Some(session) = session.as_mut() {
-                let step = stream.step(self.now, self.shared);
-                step.flush(session, spare, |transmit, packet| ring.send([stream.datagram(transmit, packet)]));
+                let (buffer, keep) = generated.collect(index);
+                stream.step(self.now, self.shared).flush(session, buffer, keep);
             }
         }
+        generated.send(ring, |index| self.sessions[index].0);
+        self.sessions.clear();
+    }
+}
+
+/// The packets of players and processors that wait to be sent together.
+struct Generated {
+    /// The buffer into which a session writes its next packet.
+    spare: Vec<u8>,
+    bytes: Vec<u8>,
+    /// The index of each packet's stream, its destination, and its place in `bytes`.
+    packets: Vec<(usize, Transmit, Range<usize>)>,
+}
+
+impl Generated {
+    /// A buffer for the packets of one stream, and a function that keeps each.
+    fn collect(&mut self, stream: usize) -> (&mut [u8], impl FnMut(Transmit, &[u8])) {
+        let Generated { spare, bytes, packets } = self;
+        let keep = move |transmit: Transmit, packet: &[u8]| {
+            packets.push((stream, transmit, bytes.len()..bytes.len() + packet.len()));
+            bytes.extend_from_slice(packet);
+        };
+        (spare, keep)
+    }
+
+    fn send<'a, 'b: 'a>(&'a mut self, ring: &mut Ring, stream_at: impl Fn(usize) -> &'a Open<'b>) {
+        let bytes = &self.bytes;
+        let datagrams = self.packets.drain(..);
+        ring.send(
+            datagrams.map(|(stream, transmit, range)| stream_at(stream).datagram(transmit, &bytes[range])),
+        );
+        self.bytes.clear();
     }
 }

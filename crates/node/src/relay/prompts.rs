@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use env::{Law, UploadedAudio};
@@ -22,8 +22,8 @@ const KEPT_MAX: usize = 1_000;
 pub(super) struct Prompts {
     folder: PathBuf,
     known: Mutex<BTreeMap<String, (SystemTime, Prompt)>>,
-    /// The uploaded prompts that are being played, by digest.
-    playing: Mutex<BTreeMap<u64, Weak<[i16]>>>,
+    /// The uploaded prompts by digest. Those that no call plays are dropped when another is added.
+    playing: Mutex<BTreeMap<u64, Prompt>>,
 }
 
 impl Prompts {
@@ -55,12 +55,11 @@ impl Prompts {
 
     fn decode(&self, audio: &UploadedAudio) -> Prompt {
         let mut playing = lock(&self.playing);
-        playing.retain(|_, prompt| prompt.strong_count() > 0);
-        playing.get(&audio.digest).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let prompt = decode(audio);
-            playing.insert(audio.digest, Arc::downgrade(&prompt));
-            prompt
-        })
+        if let Some(prompt) = playing.get(&audio.digest) {
+            return prompt.clone();
+        }
+        playing.retain(|_, prompt| prompt.is_shared());
+        playing.entry(audio.digest).or_insert_with(|| decode(audio)).clone()
     }
 
     fn find(&self, name: &str) -> Result<Prompt, String> {
@@ -68,14 +67,14 @@ impl Prompts {
         let file = fs::metadata(&path).map_err(|error| error.to_string())?;
         let changed = file.modified().map_err(|error| error.to_string())?;
         if let Some((_, prompt)) = lock(&self.known).get(name).filter(|(at, _)| *at == changed) {
-            return Ok(Arc::clone(prompt));
+            return Ok(prompt.clone());
         }
         let prompt = read(&path)?;
         let mut known = lock(&self.known);
         if known.len() >= KEPT_MAX {
             known.clear();
         }
-        known.insert(name.to_owned(), (changed, Arc::clone(&prompt)));
+        known.insert(name.to_owned(), (changed, prompt.clone()));
         Ok(prompt)
     }
 }
@@ -83,7 +82,7 @@ impl Prompts {
 /// Decodes an uploaded prompt.
 pub fn decode(audio: &UploadedAudio) -> Prompt {
     let octets = audio.pieces.iter().flat_map(|piece| piece.iter());
-    octets.map(|octet| media::decode(Law::Mu, *octet)).collect()
+    Prompt::new(&octets.map(|octet| media::decode(Law::Mu, *octet)).collect::<Vec<_>>())
 }
 
 /// Reads a sound file.
@@ -99,5 +98,5 @@ pub fn read(path: &Path) -> Result<Prompt, String> {
         return Err(format!("{} MiB are too much for a prompt", file.len() >> 20));
     }
     let bytes = fs::read(path).map_err(|error| error.to_string())?;
-    read_wave(&bytes).map(Prompt::from).map_err(|error| error.to_string())
+    read_wave(&bytes).map(|samples| Prompt::new(&samples)).map_err(|error| error.to_string())
 }

@@ -251,15 +251,25 @@ impl Worker {
 
     /// Sends the packets of players and processors that are due.
     fn play(&mut self, now: Instant, batch: &mut Batch) {
-        let Worker { streams, playing, shared, .. } = self;
-        let (ring, buffer) = batch.single();
-        playing.retain(|index| {
-            let Some(Some(served)) = streams.get(*index) else { return false };
-            let mut session = lock(served.session());
-            let Some((stream, session)) = served.open().zip(session.as_mut()) else { return false };
-            let step = stream.step(now, shared);
-            step.play(session, buffer, |transmit, packet| ring.send([stream.datagram(transmit, packet)]))
-        });
+        let indices: Vec<usize> = self.playing.iter().copied().collect();
+        for indices in indices.chunks(BATCH_MAX) {
+            let mut open_indices = Vec::with_capacity(indices.len());
+            let mut streams = Vec::with_capacity(indices.len());
+            for index in indices {
+                match self.streams.get(*index).and_then(Option::as_ref).and_then(Stream::open) {
+                    Some(stream) => {
+                        open_indices.push(*index);
+                        streams.push(stream);
+                    }
+                    None => {
+                        self.playing.remove(index);
+                    }
+                }
+            }
+            batch.play(now, &self.shared, &streams, |stopped| {
+                self.playing.remove(&open_indices[stopped]);
+            });
+        }
     }
 
     /// Lets every session detect silence, and gives steady peers a rule or a connected socket.
