@@ -34,7 +34,9 @@ pub(super) struct Recorder {
     failure: Option<&'static str>,
     /// Whether the recorder may have answered a predecessor's INVITE, with another body than ours.
     is_repeated: bool,
-    /// Whether a predecessor may have used the next CSeq for a BYE, which waits for no commit.
+    /// The CSeqs after the leg's that have been used without a commit: by probes, or perhaps by a predecessor.
+    uncommitted: u32,
+    /// Whether a predecessor may have used one more for a BYE, which waits for no commit either.
     is_inherited: bool,
     /// Whether the current host has sent a provisional response.
     is_proceeding: bool,
@@ -82,6 +84,7 @@ impl Recorder {
             attached: None,
             failure: None,
             is_repeated: false,
+            uncommitted: 0,
             is_inherited: false,
             is_proceeding: false,
             renewed_for: None,
@@ -100,7 +103,13 @@ impl Recorder {
         let is_unanswered = leg.session.is_none();
         // The first INVITE is sent again, perhaps from another address or after a pause (RFC 3264 §8).
         leg.version += u32::from(is_unanswered);
-        Recorder { is_repeated: is_unanswered, is_inherited: !is_unanswered, ..Recorder::new(cx, leg) }
+        let uncommitted = if is_unanswered { 0 } else { uncommitted_max(cx) };
+        Recorder {
+            uncommitted,
+            is_repeated: is_unanswered,
+            is_inherited: !is_unanswered,
+            ..Recorder::new(cx, leg)
+        }
     }
 
     /// What the record has of it; `None` once it is closing.
@@ -218,8 +227,12 @@ impl Recorder {
                     .as_ref()
                     .is_none_or(|it| it.told == offer.digest(cx, &self.leg, it.flow));
                 let changes = !is_told && calm_at.is_none();
-                if changes || now >= *probe_at {
-                    self.leg.cseq += if self.is_inherited { 2 } else { 1 };
+                let may_skip_commit = !self.is_inherited && self.uncommitted < uncommitted_max(cx);
+                if !changes && now >= *probe_at && may_skip_commit {
+                    self.uncommitted += 1;
+                    self.send_in_dialog(cx, offer, Method::Options)?;
+                } else if changes || now >= *probe_at {
+                    self.leg.cseq += std::mem::take(&mut self.uncommitted) + 1 + u32::from(self.is_inherited);
                     self.is_inherited = false;
                     self.leg.version += u32::from(changes);
                     // Until the response, a successor can't know what the recorder has been told.
@@ -227,15 +240,24 @@ impl Recorder {
                     self.state = State::Due(if changes { Method::Invite } else { Method::Options });
                 }
             }
-            &mut State::Due(method) => {
-                let flow = self.leg.session.as_ref().ok_or("unreachable")?.flow;
-                let body = (method == Method::Invite).then(|| offer.body(cx, &self.leg, flow));
-                let request = Requests::of(cx, &self.leg).in_dialog(now, method, body.as_deref());
-                self.request = request.map(|it| (it, offer.digest(cx, &self.leg, flow)));
-                self.state = State::Up { calm_at: None, probe_at: now + PROBE };
-            }
+            &mut State::Due(method) => self.send_in_dialog(cx, offer, method)?,
             _ => {}
         }
+        Ok(())
+    }
+
+    fn send_in_dialog(
+        &mut self,
+        cx: &mut Scope,
+        offer: &Offer<'_>,
+        method: Method<'static>,
+    ) -> Result<(), &'static str> {
+        let flow = self.leg.session.as_ref().ok_or("unreachable")?.flow;
+        let body = (method == Method::Invite).then(|| offer.body(cx, &self.leg, flow));
+        let cseq = self.leg.cseq + self.uncommitted;
+        let request = Requests::of(cx, &self.leg).in_dialog(cx.now(), method, cseq, body.as_deref());
+        self.request = request.map(|request| (request, offer.digest(cx, &self.leg, flow)));
+        self.state = State::Up { calm_at: None, probe_at: cx.now() + PROBE };
         Ok(())
     }
 
@@ -315,8 +337,9 @@ impl Recorder {
     }
 
     fn send_bye(&mut self, cx: &Scope) {
-        self.leg.cseq += 1;
-        self.request = Requests::of(cx, &self.leg).in_dialog(cx.now(), Method::Bye, None).map(|it| (it, 0));
+        self.leg.cseq += std::mem::take(&mut self.uncommitted) + 1;
+        let bye = Requests::of(cx, &self.leg).in_dialog(cx.now(), Method::Bye, self.leg.cseq, None);
+        self.request = bye.map(|bye| (bye, 0));
     }
 
     /// Takes a response. `is_committing`: the leg may have a change that is not committed.
@@ -463,6 +486,14 @@ impl Recorder {
     }
 }
 
+/// The number of probes that may follow a committed CSeq without a commit. A successor skips as many, which RFC 3261 §12.2.2
+/// allows. One of a release before 0.5 does not, so none are sent while such a node may take over.
+fn uncommitted_max(cx: &Scope) -> u32 {
+    if cx.context().bindings.records_events() { UNCOMMITTED_PROBES } else { 0 }
+}
+
+/// At one probe in 20 s, a commit is needed every five and a half hours.
+const UNCOMMITTED_PROBES: u32 = 1_000;
 /// The failure of a recorder that has sent BYE.
 pub(super) const HUNG_UP: &str = "hung-up";
 /// The failure of one that does not know its dialog any more.

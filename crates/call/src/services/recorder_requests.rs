@@ -74,10 +74,16 @@ impl<'a> Requests<'a> {
         self.start(now, (Method::Invite, branch), flow, out)
     }
 
-    /// A request in the dialog, with the leg's CSeq.
-    pub fn in_dialog(&self, now: Instant, method: Method<'static>, body: Option<&[u8]>) -> Option<Client> {
-        let (flow, out) = self.write(method, self.leg.cseq, body)?;
-        self.start(now, (method, self.branch(method, self.leg.cseq)), flow, out)
+    /// A request in the dialog.
+    pub fn in_dialog(
+        &self,
+        now: Instant,
+        method: Method<'static>,
+        cseq: u32,
+        body: Option<&[u8]>,
+    ) -> Option<Client> {
+        let (flow, out) = self.write(method, cseq, body)?;
+        self.start(now, (method, self.branch(method, cseq)), flow, out)
     }
 
     pub fn ack(&self, cseq: u32) -> Option<(Flow, Bytes)> {

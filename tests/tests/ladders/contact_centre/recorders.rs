@@ -127,3 +127,24 @@ fn the_only_recorder_may_answer_slowly_and_is_called_again_after_its_bye() {
     assert_two_way_audio(caller, agent);
     second.received_audio().has(CALLER_HERTZ, 900).has(AGENT_HERTZ, 900);
 }
+
+#[test]
+fn probes_of_a_recorder_commit_nothing_and_a_successor_continues_above_them() {
+    let ladder = cluster("recording.siprec = ['sip:192.0.2.40']");
+    let recorder = ladder.udp("192.0.2.40").answers_by_itself(&[]);
+    let [caller, agent] = connect(&ladder);
+    let session = recorder.within(25).is_called();
+    session.response(200).media(&"m=audio PORT RTP/AVP 8\na=recvonly\n".repeat(2)).send().receives("ACK");
+    let cseq = |leg: Leg<'_>| leg.last().header("CSeq").split(' ').next().unwrap().parse::<u32>().unwrap();
+    let record = || ladder.node(1).cluster().read(|state| state.calls().next().unwrap().services.clone());
+    ladder.wait(seconds(1));
+    let committed = record();
+    for expected in [2, 3] {
+        assert_eq!(cseq(session.within(25).receives("OPTIONS").responds(200)), expected);
+    }
+    assert_eq!(record(), committed);
+
+    ladder.take_over();
+    caller.hangs_up_on(agent);
+    assert!(cseq(session.receives("BYE").responds(200)) > 3);
+}
