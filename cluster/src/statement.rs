@@ -76,7 +76,9 @@ impl Statements {
     pub(crate) fn close(&mut self, statement: &ClosedStatement) {
         let is_open =
             self.get(&statement.tenant, &statement.month).is_none() && !self.is_deleted(&statement.month);
-        if planted("statement-number-skipped") && !is_open {
+        if planted("statement-number-skipped")
+            && self.iter().next_back().is_some_and(|last| last.month != statement.month)
+        {
             self.head.last_number += 1;
         }
         if is_open && self.bytes + statement.document.len() <= Statements::BYTES_MAX {

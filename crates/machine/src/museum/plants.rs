@@ -311,8 +311,7 @@ pub static PLANTS: &[Plant] = &[
     plant("tenant-id-reused", "a new tenant has the id of the deleted one of its name", "I-80")
         .within(CONVERSATIONS),
     plant("other-leg-traced", "a trace shows a tenant the leg of another", "I-80").within(CONVERSATIONS),
-    plant("statement-number-skipped", "a month that is closed again takes a number", "I-81")
-        .within(CONVERSATIONS),
+    plant("statement-number-skipped", "a number is skipped between two months", "I-81").within(CONVERSATIONS),
     plant("warning-names-callee", "a Warning names the full trunk of another tenant", "I-80")
         .within(CONVERSATIONS),
     plant("failed-batch-skipped", "a batch that the sink refused counts as delivered", "I-75"),
