@@ -75,7 +75,8 @@ fn t30_a_call_is_one_trace_with_each_of_its_attempts() {
         "{refused}"
     );
     assert_eq!(refused["attributes"]["error.type"], refused["attributes"]["sip.code"].to_string());
-    assert_eq!(node.metric("banyan_otlp_calls_total"), Some(2.0));
+    // The collector has the spans before the node has its response.
+    wait::until("the node has counted both calls", || node.metric("banyan_otlp_calls_total") == Some(2.0));
     // The last ones leave with the node.
     assert_eq!(calls(&node, 1, FAR_NUMBER), 0);
     node.stop();
