@@ -93,7 +93,10 @@ fn rates_at_risk(new: &Resource, all: &Resources) -> Option<String> {
 
 /// A warning if a single number has the name of a block, and so replaces all of it.
 fn block_replaced(new: &Resource, all: &Resources) -> Option<String> {
-    let Resource::Number(Number { e164, last: None, .. }) = new else { return None };
+    let Resource::Number(number @ Number { e164, .. }) = new else { return None };
+    if number.last.is_some() {
+        return None;
+    }
     let last = all.numbers.get(e164)?.last.as_ref()?;
     Some(format!("number {e164} has no `last`, so the rest of its block up to {last} is removed"))
 }

@@ -55,7 +55,7 @@ impl<'a> Blocks<'a> {
         Some(
             starts
                 .into_iter()
-                .map(|(effective_from, origins)| Rate { effective_from, origins, ..rate.clone() })
+                .map(|(effective_from, origins)| rate.with_origins(origins).with_start(effective_from))
                 .collect(),
         )
     }

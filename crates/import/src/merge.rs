@@ -242,7 +242,7 @@ impl<'a> Merger<'a> {
             fates.entry(fate).or_default().extend((!origin.is_empty()).then(|| origin.to_owned()));
         }
         for (fate, origins) in fates {
-            let mut rate = Rate { origins, ..old.clone() };
+            let mut rate = old.with_origins(origins);
             let (Fate::Replaced(end) | Fate::Removed(end)) = fate else {
                 rates.extend(Some(rate).filter(|it| !self.is_forgotten(it)));
                 continue;

@@ -1,10 +1,11 @@
 //! Carrier selection and LCR: the gateways for a number, ordered by a route, else by the gateways' own settings.
-//! Everything that does not depend on the number is computed when resources are applied.
+//! The tables of prefixes follow each change of a gateway or route.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use imbl::{OrdMap, OrdSet};
 use smallvec::SmallVec;
+use smol_str::SmolStr;
 
 use crate::name::Name;
 use crate::numbering::country::calling_code;
@@ -85,29 +86,26 @@ pub(crate) enum Reach {
 /// The length of the call by whose price carriers are compared: three minutes.
 pub const COMPARED_MS: u64 = 180_000;
 
-/// Look-up tables over one snapshot of the resources.
-#[derive(Debug, Default)]
+/// Look-up tables over one snapshot of the resources. Clones share their memory.
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Carriers {
     /// Shared by all tenants.
     open: PstnRoutes,
     /// For tenants with their own gateways or routes.
-    own: BTreeMap<Name, PstnRoutes>,
-    prices_depend_on_caller: bool,
-    looks_up_numbers: bool,
+    own: OrdMap<Name, PstnRoutes>,
+    /// The tariffs whose prices depend on the caller ID.
+    caller_tariffs: OrdSet<Name>,
+    /// The number of routes and gateways that look up ported numbers.
+    lookups: usize,
 }
 
 /// The gateways and routes to the PSTN, of one tenant or shared.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct PstnRoutes {
     /// The routes of a prefix: those with a schedule first, then by name.
-    routes: PrefixTable<Vec<(Arc<Route>, Vec<Carrier>)>>,
-    gateways: PrefixTable<Vec<Carrier>>,
-}
-
-#[derive(Debug, Clone)]
-struct Carrier {
-    gateway: Arc<Gateway>,
-    tariff: Option<Arc<Tariff>>,
+    routes: PrefixTable<Route>,
+    /// The gateways of a prefix, by name.
+    gateways: PrefixTable<Gateway>,
 }
 
 /// The lowest rank is tried first. Ties are broken by weight.
@@ -123,39 +121,67 @@ enum Form {
 type Candidates<'a> = SmallVec<[(Rank, Carried<'a>); 4]>;
 
 impl Carriers {
-    pub(crate) fn of(resources: &Resources) -> Carriers {
-        let prices_depend_on_caller = resources.tariffs.values().any(|it| it.rates.depend_on_caller());
-        let mut carriers = Carriers { prices_depend_on_caller, ..Carriers::default() };
-        carriers.looks_up_numbers = resources.routes.values().any(|it| it.portability.is_on())
-            || resources.gateways.values().any(|it| it.portability.is_on());
-        let mut known: BTreeMap<&Name, Carrier> = BTreeMap::new();
-        for gateway in resources.gateways.values() {
-            let tariff = gateway.tariff.as_ref().and_then(|name| resources.tariffs.get(name));
-            let carrier = Carrier { gateway: gateway.clone(), tariff: tariff.cloned() };
-            let gateways = &mut carriers.ways(gateway.tenant.as_ref()).gateways;
-            if gateway.prefixes.is_empty() {
-                gateways.entry("").push(carrier.clone());
-            }
-            gateway.prefixes.iter().for_each(|prefix| gateways.entry(prefix).push(carrier.clone()));
-            known.insert(&gateway.name, carrier);
+    pub(crate) fn add_route(&mut self, route: &Arc<Route>) {
+        self.lookups += usize::from(route.portability.is_on());
+        let routes = &mut self.ways(route.tenant.as_ref()).routes;
+        for prefix in route.beginnings() {
+            routes.insert(prefix, route, |route| (!route.is_scheduled(), route.name.clone()));
         }
-        let (scheduled, others): (Vec<_>, Vec<_>) =
-            resources.routes.values().partition(|it| it.is_scheduled());
-        for route in scheduled.into_iter().chain(others) {
-            let named: Vec<Carrier> =
-                route.gateways.iter().filter_map(|name| known.get(name).cloned()).collect();
-            let routes = &mut carriers.ways(route.tenant.as_ref()).routes;
-            route.beginnings().for_each(|prefix| routes.entry(prefix).push((route.clone(), named.clone())));
+    }
+
+    pub(crate) fn remove_route(&mut self, route: &Route) {
+        self.lookups -= usize::from(route.portability.is_on());
+        let routes = &mut self.ways(route.tenant.as_ref()).routes;
+        for prefix in route.beginnings() {
+            routes.remove(prefix, |other| other.name == route.name);
         }
-        carriers
+        self.drop_if_empty(route.tenant.as_ref());
+    }
+
+    pub(crate) fn add_gateway(&mut self, gateway: &Arc<Gateway>) {
+        self.lookups += usize::from(gateway.portability.is_on());
+        let gateways = &mut self.ways(gateway.tenant.as_ref()).gateways;
+        for prefix in prefixes_of(gateway) {
+            gateways.insert(prefix, gateway, |gateway| gateway.name.clone());
+        }
+    }
+
+    pub(crate) fn remove_gateway(&mut self, gateway: &Gateway) {
+        self.lookups -= usize::from(gateway.portability.is_on());
+        let gateways = &mut self.ways(gateway.tenant.as_ref()).gateways;
+        for prefix in prefixes_of(gateway) {
+            gateways.remove(prefix, |other| other.name == gateway.name);
+        }
+        self.drop_if_empty(gateway.tenant.as_ref());
+    }
+
+    /// Notes a tariff that is new or has more rates.
+    pub(crate) fn add_tariff(&mut self, tariff: &Tariff) {
+        if tariff.rates.depend_on_caller() {
+            self.caller_tariffs.insert(tariff.name.clone());
+        }
+    }
+
+    pub(crate) fn remove_tariff(&mut self, tariff: &Tariff) {
+        self.caller_tariffs.remove(&tariff.name);
+    }
+
+    /// Whether another route has one of this route's prefixes for the same calls.
+    pub(crate) fn shares_prefix(&self, route: &Route) -> bool {
+        let ways = match &route.tenant {
+            Some(tenant) => self.own.get(tenant),
+            None => Some(&self.open),
+        };
+        let mut others = route.beginnings().filter_map(|prefix| ways?.routes.table.get(prefix)).flatten();
+        others.any(|other| other.name != route.name && other.scope() == route.scope())
     }
 
     pub(crate) const fn looks_up_numbers(&self) -> bool {
-        self.looks_up_numbers
+        self.lookups > 0
     }
 
-    pub(crate) const fn prices_depend_on_caller(&self) -> bool {
-        self.prices_depend_on_caller
+    pub(crate) fn prices_depend_on_caller(&self) -> bool {
+        !self.caller_tariffs.is_empty()
     }
 
     fn ways(&mut self, tenant: Option<&Name>) -> &mut PstnRoutes {
@@ -165,15 +191,26 @@ impl Carriers {
         }
     }
 
+    fn drop_if_empty(&mut self, tenant: Option<&Name>) {
+        if let Some(tenant) = tenant
+            && self
+                .own
+                .get(tenant)
+                .is_some_and(|own| own.routes.table.is_empty() && own.gateways.table.is_empty())
+        {
+            self.own.remove(tenant);
+        }
+    }
+
     /// The gateways for a tenant's call to a number, in the order tried. If the tenant's own routes or gateways match,
     /// no shared one is added; another tenant's are never used.
-    pub(crate) fn carry(
-        &self,
+    pub(crate) fn carry<'a>(
+        &'a self,
         tenant: Option<&Name>,
         routed: Routed<'_>,
-        resources: &Resources,
+        resources: &'a Resources,
         draws: &mut Draws,
-    ) -> Vec<Carried<'_>> {
+    ) -> Vec<Carried<'a>> {
         if let Some(own) = tenant.and_then(|tenant| self.own.get(tenant)) {
             let found = own.carry(routed, routed.reach == Reach::Extension, resources);
             if !found.is_empty() {
@@ -186,7 +223,12 @@ impl Carriers {
 }
 
 impl PstnRoutes {
-    fn carry(&self, routed: Routed<'_>, is_extension: bool, resources: &Resources) -> Candidates<'_> {
+    fn carry<'a>(
+        &'a self,
+        routed: Routed<'_>,
+        is_extension: bool,
+        resources: &'a Resources,
+    ) -> Candidates<'a> {
         let gateways = self.gateways.matches(routed);
         let has_dialled_form = gateways.first().is_some_and(|found| found.form == Form::Dialled);
         for Match { prefix, value: routes, .. } in self.routes.matches(routed) {
@@ -194,30 +236,31 @@ impl PstnRoutes {
             if has_dialled_form && !routed.call.to.starts_with(prefix) {
                 continue;
             }
-            for (route, gateways) in routes {
+            for route in routes {
                 let takes_number = !is_extension || !prefix.is_empty() || route.takes_extensions;
                 if takes_number && route.applies(resources, routed.call.at) {
-                    return of_route(route, gateways, prefix, routed);
+                    return of_route(route, prefix, routed, resources);
                 }
             }
         }
-        PstnRoutes::offered(&gateways, routed, is_extension)
+        PstnRoutes::offered(&gateways, routed, is_extension, resources)
     }
 
     /// Ranks gateways by their own settings: known prices first, by priority and price; then by longest prefix and
     /// priority.
     fn offered<'a>(
-        gateways: &[Match<'a, Vec<Carrier>>],
+        gateways: &[Match<'a, Gateway>],
         routed: Routed<'_>,
         is_extension: bool,
+        resources: &Resources,
     ) -> Candidates<'a> {
         let mut found = Candidates::new();
         for &Match { prefix, form, digits_left, value: carriers } in gateways {
-            for carrier in carriers
-                .iter()
-                .filter(|it| !is_extension || !prefix.is_empty() || it.gateway.takes_extensions)
-            {
-                let Some(carried) = carrier.carried(None, prefix, routed) else { continue };
+            for gateway in carriers {
+                if is_extension && prefix.is_empty() && !gateway.takes_extensions {
+                    continue;
+                }
+                let Some(carried) = carried(gateway, None, prefix, routed, resources) else { continue };
                 if found.iter().any(|(_, it)| it.gateway.name == carried.gateway.name) {
                     continue;
                 }
@@ -236,17 +279,18 @@ impl PstnRoutes {
 /// Ranks the gateways of a route by its `order`.
 fn of_route<'a>(
     route: &'a Arc<Route>,
-    gateways: &'a [Carrier],
     prefix: &'a str,
     routed: Routed<'_>,
+    resources: &'a Resources,
 ) -> Candidates<'a> {
     let rank = |place: u64, price: Option<Money>| match route.order {
         RouteOrder::Listed => (Form::Other, false, place, 0),
         RouteOrder::Price => (Form::Other, price.is_none(), price.unwrap_or_default().0, 0),
         RouteOrder::Weight => (Form::Other, false, 0, 0),
     };
-    let carried = gateways.iter().zip(0..).filter_map(|(carrier, place)| {
-        let carried = carrier.carried(Some(route), prefix, routed)?;
+    let gateways = route.gateways.iter().filter_map(|name| resources.gateways.get(name));
+    let carried = gateways.zip(0..).filter_map(|(gateway, place)| {
+        let carried = carried(gateway, Some(route), prefix, routed, resources)?;
         Some((rank(place, carried.price), carried))
     });
     carried.collect()
@@ -279,31 +323,38 @@ impl<'a> Carried<'a> {
     }
 }
 
-impl Carrier {
-    fn carried<'a>(
-        &'a self,
-        route: Option<&'a Arc<Route>>,
-        prefix: &'a str,
-        routed: Routed<'_>,
-    ) -> Option<Carried<'a>> {
-        let carried = match Carried::of(&self.gateway, self.tariff.as_deref(), routed.call) {
-            None if routed.reach == Reach::Emergency => Carried::of(&self.gateway, None, routed.call)?,
-            carried => carried?,
-        };
-        Some(Carried { route, prefix, ..carried })
-    }
+/// A gateway that a route or its own prefix has chosen; `None` if its tariff blocks the number.
+fn carried<'a>(
+    gateway: &'a Arc<Gateway>,
+    route: Option<&'a Arc<Route>>,
+    prefix: &'a str,
+    routed: Routed<'_>,
+    resources: &Resources,
+) -> Option<Carried<'a>> {
+    let tariff = gateway.tariff.as_ref().and_then(|name| resources.tariffs.get(name));
+    let carried = match Carried::of(gateway, tariff.map(Arc::as_ref), routed.call) {
+        None if routed.reach == Reach::Emergency => Carried::of(gateway, None, routed.call)?,
+        carried => carried?,
+    };
+    Some(Carried { route, prefix, ..carried })
 }
 
-/// Values indexed by number prefix.
-#[derive(Debug)]
+/// A gateway without prefixes has the empty one, which matches all numbers.
+fn prefixes_of(gateway: &Gateway) -> impl Iterator<Item = &str> {
+    gateway.prefixes.iter().map(String::as_str).chain(gateway.prefixes.is_empty().then_some(""))
+}
+
+/// Sorted lists of resources, indexed by number prefix.
+#[derive(Debug, Clone)]
 struct PrefixTable<T> {
-    table: BTreeMap<String, T>,
+    table: OrdMap<SmolStr, SmallVec<[Arc<T>; 1]>>,
+    /// No prefix is longer.
     bytes_max: usize,
 }
 
 impl<T> Default for PrefixTable<T> {
     fn default() -> Self {
-        PrefixTable { table: BTreeMap::new(), bytes_max: 0 }
+        PrefixTable { table: OrdMap::new(), bytes_max: 0 }
     }
 }
 
@@ -312,7 +363,7 @@ struct Match<'a, T> {
     prefix: &'a str,
     form: Form,
     digits_left: usize,
-    value: &'a T,
+    value: &'a [Arc<T>],
 }
 
 impl<T> PrefixTable<T> {
@@ -338,7 +389,7 @@ impl<T> PrefixTable<T> {
         }
         // Only the whole country's entry counts: 112 is not a number in +491.
         if let Some((prefix, value)) =
-            routed.country.and_then(|plan| self.table.get_key_value(&format!("+{}", plan.code)))
+            routed.country.and_then(|plan| self.table.get_key_value(format!("+{}", plan.code).as_str()))
             && !matches!(routed.prefixes, Prefixes::Dedicated | Prefixes::Exact)
         {
             found.push(Match { prefix, form: Form::Other, digits_left: to.len(), value });
@@ -346,11 +397,21 @@ impl<T> PrefixTable<T> {
         found.sort_by_key(|found| (found.form, found.digits_left));
         found
     }
-}
 
-impl<T: Default> PrefixTable<T> {
-    fn entry(&mut self, prefix: &str) -> &mut T {
+    /// Adds a resource to the list of a prefix, at the place of its key. One with that key is not added again.
+    fn insert<K: Ord>(&mut self, prefix: &str, resource: &Arc<T>, key: impl Fn(&T) -> K) {
         self.bytes_max = self.bytes_max.max(prefix.len());
-        self.table.entry(prefix.to_owned()).or_default()
+        let list = self.table.entry(prefix.into()).or_default();
+        if let Err(place) = list.binary_search_by_key(&key(resource), |listed| key(listed)) {
+            list.insert(place, resource.clone());
+        }
+    }
+
+    fn remove(&mut self, prefix: &str, is_removed: impl Fn(&T) -> bool) {
+        let Some(list) = self.table.get_mut(prefix) else { return };
+        list.retain(|listed| !is_removed(listed));
+        if list.is_empty() {
+            self.table.remove(prefix);
+        }
     }
 }

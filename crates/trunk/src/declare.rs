@@ -10,19 +10,22 @@
 ///
 /// If the default would change what older data means, `older VALUE` before `since` gives the value that such data has.
 /// The default then applies only to new resources, and a file that omits the key keeps the stored value.
+///
+/// A table of which a cluster has millions is declared as `Name with RareName`, and `rare true` after `since` moves a setting into
+/// the second struct. That takes no room while all its settings have their defaults, and is reached through `Deref`.
 macro_rules! settings {
-    ($(#[doc = $about:literal])+ $name:ident { $(
+    ($(#[doc = $about:literal])+ $name:ident $(with $rare_name:ident)? { $(
         $(#[doc = $meaning:literal])+
         $number:literal $key:ident: $type:ty = $default:expr, $check:ident $(($($argument:expr),*))?
-            $(, older $older:expr)? $(, since $since:literal)?;
+            $(, older $older:expr)? $(, since $since:literal)? $(, rare $rare:tt)?;
     )+ }) => {
-        $(#[doc = $about])+
-        #[derive(Debug, Clone, PartialEq, Eq)]
-        pub struct $name { $($(#[doc = $meaning])+ pub $key: $type),+ }
+        $crate::declare::structs! {
+            $(#[doc = $about])+ $name [$($rare_name)?] { $($(#[doc = $meaning])+ $key [$($rare)?]: $type = $default),+ }
+        }
 
         impl Default for $name {
             fn default() -> $name {
-                $name { $($key: $default),+ }
+                $crate::declare::construct!($name [$($rare_name)?] { $($key [$($rare)?]: $default),+ })
             }
         }
 
@@ -30,7 +33,9 @@ macro_rules! settings {
             const MEANING: &'static str = concat!($($about),+).trim_ascii();
 
             fn of_version(_version: u32) -> $name {
-                $name { $($key: $crate::declare::value_in!(_version, $check, $default $(, older $older)? $(, since $since)?)),+ }
+                $crate::declare::construct!($name [$($rare_name)?] { $(
+                    $key [$($rare)?]: $crate::declare::value_in!(_version, $check, $default $(, older $older)? $(, since $since)?)
+                ),+ })
             }
 
             fn kept_keys() -> Vec<String> {
@@ -64,6 +69,7 @@ macro_rules! settings {
                     let key = $crate::declare::Key { name: stringify!($key), meaning };
                     W::visit(visitor, key, &mut self.$key, $crate::declare::$check $(($($argument),*))?);
                 )+
+                $($crate::rare::Rare::<$rare_name>::shrink(&mut self.rare);)?
             }
         }
 
@@ -88,8 +94,69 @@ macro_rules! settings {
                 ),+ }
                 let stored = Stored::deserialize(deserializer)?;
                 let default = <$name as $crate::declare::Declared>::of_version($crate::declare::NUMBERED);
-                Ok($name { $($key: stored.$key.unwrap_or(default.$key)),+ })
+                Ok($crate::declare::construct!($name [$($rare_name)?] { $(
+                    $key [$($rare)?]: stored.$key.unwrap_or_else(|| Clone::clone(&default.$key))
+                ),+ }))
             }
+        }
+    };
+}
+
+/// Declares the struct of a table, and that of its rare settings if it has any.
+macro_rules! structs {
+    ($(#[$about:meta])+ $name:ident [] { $($(#[$meaning:meta])+ $key:ident []: $type:ty = $default:expr),+ }) => {
+        $(#[$about])+
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub struct $name { $($(#[$meaning])+ pub $key: $type),+ }
+    };
+    ($(#[$about:meta])+ $name:ident [$rare_name:ident] {
+        $($(#[$meaning:meta])+ $key:ident [$($rare:tt)?]: $type:ty = $default:expr),+
+    }) => {
+        $(#[$about])+
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub struct $name {
+            $(#[cfg(not(any($($rare)?)))] $(#[$meaning])+ pub $key: $type,)+
+            /// The settings that few have.
+            pub rare: $crate::rare::Rare<$rare_name>,
+        }
+
+        #[doc = concat!("The settings of a [`", stringify!($name), "`] that few have.")]
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub struct $rare_name { $(#[cfg(any($($rare)?))] $(#[$meaning])+ pub $key: $type),+ }
+
+        impl $crate::rare::Defaults for $rare_name {
+            fn defaults() -> &'static $rare_name {
+                static DEFAULTS: std::sync::LazyLock<$rare_name> =
+                    std::sync::LazyLock::new(|| $rare_name { $(#[cfg(any($($rare)?))] $key: $default),+ });
+                &DEFAULTS
+            }
+        }
+
+        impl std::ops::Deref for $name {
+            type Target = $rare_name;
+
+            fn deref(&self) -> &$rare_name {
+                self.rare.get()
+            }
+        }
+
+        impl std::ops::DerefMut for $name {
+            fn deref_mut(&mut self) -> &mut $rare_name {
+                self.rare.get_mut()
+            }
+        }
+    };
+}
+
+/// Builds a table from the value of each setting.
+macro_rules! construct {
+    ($name:ident [] { $($key:ident []: $value:expr),+ }) => {
+        $name { $($key: $value),+ }
+    };
+    ($name:ident [$rare_name:ident] { $($key:ident [$($rare:tt)?]: $value:expr),+ }) => {
+        $name {
+            $(#[cfg(not(any($($rare)?)))] $key: $value,)+
+            rare: $crate::rare::Rare::new($rare_name { $(#[cfg(any($($rare)?))] $key: $value),+ }),
         }
     };
 }
@@ -143,7 +210,7 @@ macro_rules! copy_key {
     };
 }
 
-pub(crate) use {copy_key, kept_keys, key_below, settings, value_in};
+pub(crate) use {construct, copy_key, kept_keys, key_below, settings, structs, value_in};
 
 /// The first version that stores settings by number. A setting that is not stored has the value that it has in this version.
 pub(crate) const NUMBERED: u32 = 14;

@@ -151,8 +151,10 @@ impl<'a> Handover<'a> {
             self.removed.push(format!("`forward` {}", shown(&target)));
         }
         self.clean_list("delivery", &mut new.delivery, new_owner);
-        let names =
-            [("cnam", &old.cnam, &mut new.cnam), ("display_name", &old.display_name, &mut new.display_name)];
+        let names = [
+            ("cnam", &old.cnam, &mut new.cnam),
+            ("display_name", &old.display_name, &mut new.rare.get_mut().display_name),
+        ];
         for (key, old, new) in names {
             if old.is_some() && old == new {
                 *new = None;

@@ -150,11 +150,11 @@ impl Resources {
         }
         self.index.check_usernames()?;
         self.index.ranges.check()?;
-        if self.index.carriers.is_none() { self.check_ways() } else { Ok(()) }
+        if self.index.routing_changes.has_conflict(self) { self.check_ways() } else { Ok(()) }
     }
 
-    /// Whether routes and prices leave no doubt where a call goes.
-    fn check_ways(&self) -> Result<(), ApplyError> {
+    /// Whether routes and prices leave no doubt where a call goes. It reads all routes, so that the error names the first conflict.
+    pub(crate) fn check_ways(&self) -> Result<(), ApplyError> {
         let mut owners = BTreeMap::new();
         for route in self.routes.values() {
             for gateway in route.gateways.iter().filter_map(|name| self.gateways.get(name)) {
@@ -171,6 +171,11 @@ impl Resources {
                 }
             }
         }
+        self.check_currencies()
+    }
+
+    /// Whether the prices of all gateways can be compared.
+    pub(crate) fn check_currencies(&self) -> Result<(), ApplyError> {
         let mut priced = self
             .gateways
             .values()

@@ -530,34 +530,34 @@ impl Deref for Trunk {
 
 settings! {
     /// A telephone number (DID), or a block of them. See [Numbers](../connect/numbers.md).
-    Number {
+    Number with RareNumberSettings {
         /// The number, with its plus; of a block, the first one. Spaces and dashes are ignored.
         1 e164: Name = Name::least(), Telephone;
         /// The last number of a block, with as many digits as `e164`.
-        35 last: Option<Name> = None, Telephone, since 14;
+        35 last: Option<Name> = None, Telephone, since 14, rare true;
         /// The most digits that may follow the number, for direct dialling of extensions.
         36 extension_digits: u8 = 0, Within(0, Number::EXTENSION_DIGITS_MAX as i64), since 14;
         /// The trunk that owns it. None: it is unassigned stock, and calls to it get 404.
         2 trunk: Option<Name> = None, Any;
         /// Its name for people, as free text. It is not sent in SIP: `cnam` is.
-        30 display_name: Option<String> = None, Text(TextKind::Label), since 14;
+        30 display_name: Option<String> = None, Text(TextKind::Label), since 14, rare true;
         /// The provider's note, which a tenant's token is not shown.
-        31 note: Option<String> = None, Text(TextKind::Note), since 14;
+        31 note: Option<String> = None, Text(TextKind::Note), since 14, rare true;
         /// Its id in another system, such as a CRM or an accounting system.
-        32 reference: Option<String> = None, Text(TextKind::Label), since 14;
+        32 reference: Option<String> = None, Text(TextKind::Label), since 14, rare true;
         /// Targets for its calls, in place of the trunk's `delivery.targets`.
         3 delivery: Vec<TargetSpec> = Vec::new(), Any;
         /// Targets that are tried before its delivery, for as long as it is [forwarded](../connect/numbers.md#forwarding).
-        6 forward: Vec<TargetSpec> = Vec::new(), Any, since 16;
+        6 forward: Vec<TargetSpec> = Vec::new(), Any, since 16, rare true;
         /// Its stored name: what its calls show where `identity.display_name` is `cnam`. There is none for toll-free and
         /// Canadian numbers and iNums.
         4 cnam: Option<String> = None, Text(TextKind::NotEmpty);
         /// Whether calls from gateways to it show a name that is looked up by `[cnam]`.
         5 cnam_lookup: bool = false, Any;
         /// The SIP targets that the provider has set, once a tenant has changed them. None: those that it has.
-        70 provider_targets: Option<Box<[SipTarget]>> = None, Apart, since 15;
+        70 provider_targets: Option<Box<[SipTarget]>> = None, Apart, since 15, rare true;
         /// The provider's flows and schedules that its tenant has taken out of its targets, and may put back.
-        71 removed_by_tenant: Box<[ResourceRef]> = Box::default(), Apart, since 16;
+        71 removed_by_tenant: Box<[ResourceRef]> = Box::default(), Apart, since 16, rare true;
     }
 }
 

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::blocklists::Blocklists;
-use crate::carriers::Carriers;
 use crate::former_tenants::FormerTenants;
 use crate::index::{Hosts, Index, Parties, TrunkTargets};
 use crate::name::Name;
@@ -564,17 +563,22 @@ impl Resources {
         let old = self.get(resource.kind(), resource.name());
         match &old {
             Some(old) if *old == resource => return Change::Unchanged,
-            Some(old) => self.index.remove(old, Parties { trunks: &self.trunks, gateways: &self.gateways }),
+            Some(old) => self.index.remove(
+                old,
+                Parties { trunks: &self.trunks, gateways: &self.gateways, routes: &self.routes },
+            ),
             None => {}
         }
-        // The numbers of a trunk share one copy of its name.
-        if let Resource::Number(number) = &mut resource
-            && let Some(trunk) = self.trunk_of(number)
-        {
-            number.trunk = Some(trunk.name.clone());
+        if let Resource::Number(number) = &mut resource {
+            number.rare.shrink();
+            // The numbers of a trunk share one copy of its name.
+            if let Some(trunk) = self.trunk_of(number) {
+                number.trunk = Some(trunk.name.clone());
+            }
         }
         self.store(resource.clone());
-        self.index.add(&resource, Parties { trunks: &self.trunks, gateways: &self.gateways });
+        self.index
+            .add(&resource, Parties { trunks: &self.trunks, gateways: &self.gateways, routes: &self.routes });
         let mut flows = std::mem::take(&mut self.index.flows);
         flows.add(&resource, |kind, name| self.contains(kind, name));
         self.index.flows = flows;
@@ -589,7 +593,8 @@ impl Resources {
     pub(crate) fn add_rates(&mut self, tariff: &Name, rates: Vec<Rate>) {
         if let Some(tariff) = self.tariffs.get_mut(tariff) {
             Arc::make_mut(tariff).rates.extend(rates);
-            self.index.outdate_carriers(Kind::Tariff);
+            self.index.carriers.add_tariff(tariff);
+            self.index.routing_changes.note_change(Kind::Tariff);
         }
     }
 
@@ -616,7 +621,8 @@ impl Resources {
         if !by.is_empty() {
             return Err(DeleteError::Named { kind, name: name.to_owned(), by });
         }
-        self.index.remove(&old, Parties { trunks: &self.trunks, gateways: &self.gateways });
+        self.index
+            .remove(&old, Parties { trunks: &self.trunks, gateways: &self.gateways, routes: &self.routes });
         self.remove(kind, name);
         Ok(())
     }
@@ -624,9 +630,7 @@ impl Resources {
     /// Ends a change: calls can be routed by the resources again.
     pub(crate) fn settle(&mut self) {
         self.index.checked();
-        if self.index.carriers.is_none() {
-            self.index.carriers = Some(Arc::new(Carriers::of(self)));
-        }
+        self.index.routing_changes = self.index.routing_changes.conflicts(self);
     }
 
     fn store(&mut self, resource: Resource) {

@@ -90,7 +90,7 @@ impl Resources {
 
     /// Whether the price of any call depends on its caller ID.
     pub fn prices_depend_on_caller(&self) -> bool {
-        self.index.carriers.as_ref().is_some_and(|it| it.prices_depend_on_caller())
+        self.index.carriers.prices_depend_on_caller()
     }
 
     /// The gate to the public network.
@@ -277,8 +277,7 @@ impl Resources {
         routed: Routed<'_>,
         draw: u64,
     ) -> Vec<Carried<'_>> {
-        let carriers = self.index.carriers.as_ref();
-        carriers.map(|carriers| carriers.carry(tenant, routed, self, &mut Draws(draw))).unwrap_or_default()
+        self.index.carriers.carry(tenant, routed, self, &mut Draws(draw))
     }
 }
 

@@ -111,7 +111,9 @@ impl ServiceAddress<'_> {
     /// Those in the delivery lists and the recorders of a resource. A flow lists its own in `tenant_addresses`.
     pub fn all_of(resource: &mut Resource) -> Vec<ServiceAddress<'_>> {
         let (lists, recorders) = match resource {
-            Resource::Number(number) => (vec![&mut number.forward, &mut number.delivery], None),
+            Resource::Number(number) => {
+                (vec![&mut number.rare.get_mut().forward, &mut number.delivery], None)
+            }
             Resource::Trunk(trunk) => ServiceAddress::lists(&mut trunk.settings),
             Resource::Gateway(gateway) => ServiceAddress::lists(&mut gateway.settings),
             _ => return Vec::new(),

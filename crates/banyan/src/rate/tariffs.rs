@@ -184,12 +184,14 @@ fn rate_of(item: &Value) -> Option<Rate> {
         blocked: is_set("blocked"),
         per_minute: price("per_minute").unwrap_or_default(),
         setup: price("setup").unwrap_or_default(),
-        intrastate: price("intrastate"),
-        indeterminate: price("indeterminate"),
-        increments: item.get("increments").and_then(|pair| serde_json::from_value(pair.clone()).ok()),
-        effective_from: time("effective_from"),
-        effective_until: time("effective_until"),
-        origins: origins.filter_map(Value::as_str).map(str::to_owned).collect(),
+        rare: trunk::Rare::new(trunk::RareRateSettings {
+            intrastate: price("intrastate"),
+            indeterminate: price("indeterminate"),
+            increments: item.get("increments").and_then(|pair| serde_json::from_value(pair.clone()).ok()),
+            effective_from: time("effective_from"),
+            effective_until: time("effective_until"),
+            origins: origins.filter_map(Value::as_str).map(str::to_owned).collect(),
+        }),
         ..Rate::default()
     })
 }

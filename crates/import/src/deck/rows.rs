@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use machine::WallTime;
-use trunk::{Rate, SmolStr};
+use trunk::{Rare, RareRateSettings, Rate, SmolStr};
 
 use super::destinations::{Destinations, Origins};
 use super::notes::{self, Notes};
@@ -173,7 +173,7 @@ impl<'a> RowReader<'a> {
                 }
             };
             if !(incoming && rate.blocked) {
-                let rate = Rate { prefix: prefix.clone(), incoming, origins, ..rate.clone() };
+                let rate = Rate { prefix: prefix.clone(), incoming, ..rate.with_origins(origins) };
                 self.deck.entries.push(Entry { line: row.line(), rate, kind });
             }
         }
@@ -210,17 +210,20 @@ impl<'a> RowReader<'a> {
         let mut rate = Rate {
             per_minute: prices.per_minute.unwrap_or_default(),
             setup: prices.setup,
-            intrastate: prices.intrastate,
-            indeterminate: prices.indeterminate,
             destination: self.name(row),
-            increments,
             blocked: state == State::Blocked,
             imported: match self.columns.imported_block {
                 Some(at) => cell::truth(row.get(at))?,
                 None => state == State::Blocked,
             },
-            effective_from,
-            effective_until,
+            rare: Rare::new(RareRateSettings {
+                increments,
+                effective_from,
+                effective_until,
+                origins: Vec::new(),
+                intrastate: prices.intrastate,
+                indeterminate: prices.indeterminate,
+            }),
             ..Rate::default()
         };
         if state == State::Removed {

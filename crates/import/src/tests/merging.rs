@@ -99,12 +99,14 @@ fn an_export_is_imported_to_the_same_tariff() {
         destination: "=HYPERLINK(\"x\"), New Jersey".into(),
         per_minute: UnitPrice(1),
         setup: UnitPrice(50_000_000),
-        increments: Some([12, 6]),
-        effective_from: Some(at("2020-01-01T00:00:00.5Z")),
-        effective_until: Some(at("2027-01-31T23:59:00")),
-        origins: vec!["+1".to_owned(), "+44".to_owned()],
-        intrastate: Some(UnitPrice(0)),
-        indeterminate: Some(UnitPrice(2_000_000)),
+        rare: trunk::Rare::new(trunk::RareRateSettings {
+            increments: Some([12, 6]),
+            effective_from: Some(at("2020-01-01T00:00:00.5Z")),
+            effective_until: Some(at("2027-01-31T23:59:00")),
+            origins: vec!["+1".to_owned(), "+44".to_owned()],
+            intrastate: Some(UnitPrice(0)),
+            indeterminate: Some(UnitPrice(2_000_000)),
+        }),
         ..Rate::default()
     };
     let blocked =
@@ -225,9 +227,10 @@ fn a_deck_prices_the_calls_that_a_hand_made_block_does_not_refuse() {
         assert_eq!(after(&new, rows, false, NOW).0, new);
     };
     check(by_hand("535;1\n", block("+53")), "535;2\n", "+53 blocked; +535 2");
-    let for_some = Rate { origins: vec!["+32".to_owned()], ..block("+53") };
+    let for_some = block("+53").with_origins(vec!["+32".to_owned()]);
     check(by_hand("53;1\n", for_some), "53;2\n53;3;;31, 32\n", "+53 blocked for +32; +53 2; +53 3 for +31");
-    let for_a_time = Rate { effective_until: Some(at("2027-02-01")), ..block("+53") };
+    let mut for_a_time = block("+53");
+    for_a_time.effective_until = Some(at("2027-02-01"));
     check(
         by_hand("31;1\n", for_a_time),
         "53;2\n53;3;2027-01-01\n",

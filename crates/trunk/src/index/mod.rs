@@ -5,19 +5,19 @@ mod flows;
 mod links;
 mod probes;
 mod ranges;
+mod routing_changes;
 mod sources;
 mod targets;
 mod tls_identities;
-
-use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 
 use crate::carriers::Carriers;
 use crate::name::Name;
 use crate::numbering::dial_plan::NationalPlan;
-use crate::resource::{Gateway, Kind, Resource, Trunk};
+use crate::resource::{Gateway, Resource, Trunk};
 use crate::resources::{ApplyError, Table};
+use crate::route::Route;
 use crate::settings::Trace;
 use crate::suspension::Suspended;
 
@@ -38,8 +38,9 @@ pub(crate) struct Index {
     pub(crate) targets: targets::Targets,
     pub(crate) suspended: Suspended,
     pub(crate) tls_identities: TlsIdentities,
-    /// The gateways for numbers that are not ours. Absent after a change to a gateway, route or tariff until it is rebuilt.
-    pub(crate) carriers: Option<Arc<Carriers>>,
+    /// The gateways for numbers that are not ours.
+    pub(crate) carriers: Carriers,
+    pub(crate) routing_changes: routing_changes::RoutingChanges,
     /// Which account of which trunk has a user name. Only a draft has a name in two trunks.
     accounts: OrdMap<(String, Name), u8>,
     /// User names that were given to a second trunk since the last check.
@@ -57,6 +58,7 @@ pub(crate) struct Index {
 pub(crate) struct Parties<'a> {
     pub(crate) trunks: &'a Table<Trunk>,
     pub(crate) gateways: &'a Table<Gateway>,
+    pub(crate) routes: &'a Table<Route>,
 }
 
 impl Parties<'_> {
@@ -73,6 +75,7 @@ impl Index {
     /// Adds a resource that has been put into its table.
     pub(crate) fn add(&mut self, resource: &Resource, parties: Parties<'_>) {
         self.links.add(resource);
+        self.routing_changes.add(resource);
         self.targets.change(resource, true);
         self.suspended.add(resource);
         if let Some(country) = country_of(resource) {
@@ -98,13 +101,21 @@ impl Index {
                     .extend(tenant.domain.iter().map(|it| (it.to_ascii_lowercase(), tenant.name.clone())));
             }
             Resource::Number(number) => self.ranges.add(number),
-            other => self.outdate_carriers(other.kind()),
+            Resource::Gateway(gateway) => {
+                self.carriers.add_gateway(parties.gateways.get(&gateway.name).expect("it is in its table"));
+            }
+            Resource::Route(route) => {
+                self.carriers.add_route(parties.routes.get(&route.name).expect("it is in its table"));
+            }
+            Resource::Tariff(tariff) => self.carriers.add_tariff(tariff),
+            _ => {}
         }
     }
 
     /// Removes a resource that is still in its table.
     pub(crate) fn remove(&mut self, resource: &Resource, parties: Parties<'_>) {
         self.links.remove(resource);
+        self.routing_changes.note_change(resource.kind());
         self.flows.remove(resource);
         self.targets.change(resource, false);
         self.suspended.remove(resource);
@@ -131,20 +142,16 @@ impl Index {
                 }
             }
             Resource::Number(number) => self.ranges.remove(number),
-            other => self.outdate_carriers(other.kind()),
+            Resource::Gateway(gateway) => self.carriers.remove_gateway(gateway),
+            Resource::Route(route) => self.carriers.remove_route(route),
+            Resource::Tariff(tariff) => self.carriers.remove_tariff(tariff),
+            _ => {}
         }
     }
 
     /// The plans of the countries that trunks and tenants name, or that the caller IDs of trunks are in.
     pub(crate) fn countries(&self) -> impl Iterator<Item = &'static NationalPlan> {
         self.countries.keys().filter_map(|country| NationalPlan::of(country))
-    }
-
-    /// A resource of this kind has changed.
-    pub(crate) fn outdate_carriers(&mut self, kind: Kind) {
-        if matches!(kind, Kind::Gateway | Kind::Route | Kind::Tariff) {
-            self.carriers = None;
-        }
     }
 
     /// Refuses a user name that two trunks have.

@@ -40,12 +40,10 @@ impl RateHistory {
 
         let mut ended: Vec<Rate> = before.ended.iter().cloned().collect();
         for rate in gone {
-            ended.push(Rate {
-                effective_from: before.start_of(rate),
-                effective_until: Some(rate.effective_until.map_or(now, |until| until.min(now))),
-                increments: Some(rate.increments.unwrap_or(old.increments)),
-                ..rate.clone()
-            });
+            let mut former = rate.clone().with_start(before.start_of(rate));
+            former.effective_until = Some(rate.effective_until.map_or(now, |until| until.min(now)));
+            former.increments = Some(rate.increments.unwrap_or(old.increments));
+            ended.push(former);
         }
         // A rate with a date in the past corrects the time since that date.
         for rate in &mut ended {
@@ -61,13 +59,8 @@ impl RateHistory {
         for rate in new.rates.counted().filter(|rate| rate.effective_from.is_none()) {
             let start = if added.same(rate).is_some() { Some(now) } else { before.start_of(rate) };
             if start.is_some() {
-                starts.push(Rate {
-                    prefix: rate.prefix.clone(),
-                    incoming: rate.incoming,
-                    origins: rate.origins.clone(),
-                    effective_from: start,
-                    ..Rate::default()
-                });
+                let calls = Rate { prefix: rate.prefix.clone(), incoming: rate.incoming, ..Rate::default() };
+                starts.push(calls.with_origins(rate.origins.clone()).with_start(start));
             }
         }
         let ended_max = (ENDED_PER_RATE * new.rates.len() + ENDED_BASE).min(ENDED_MAX);
@@ -102,7 +95,7 @@ impl RateHistory {
 
     /// The tariff with its former and its present rates, each in the period in which it was in force.
     pub fn timeline(&self, tariff: &Tariff) -> Tariff {
-        let dated = |rate: &Rate| Rate { effective_from: self.start_of(rate), ..rate.clone() };
+        let dated = |rate: &Rate| rate.clone().with_start(self.start_of(rate));
         let rates = tariff.rates.counted().map(dated).chain(self.ended.iter().cloned()).collect();
         Tariff { rates, imports: None, ..tariff.clone() }
     }

@@ -37,7 +37,7 @@ settings! {
 settings! {
     /// One rate of a tariff. Of those in force for the caller, the longest prefix applies, then the longest origin, then the
     /// latest `effective_from`.
-    Rate {
+    Rate with RareRateSettings {
         /// The number prefix. With a `+` it matches international numbers only, without it any number.
         1 prefix: SmolStr = SmolStr::default(), Text(TextKind::Prefix);
         /// Whether it is for calls that come in from a gateway to this number of the trunk's. Others that come in cost
@@ -50,19 +50,19 @@ settings! {
         /// The destination's name, for records and statements.
         5 destination: SmolStr = SmolStr::default(), Any, since 14;
         /// Its own steps, in place of the tariff's.
-        6 increments: Option<[u32; 2]> = None, Any, since 14;
+        6 increments: Option<[u32; 2]> = None, Any, since 14, rare true;
         /// It applies to calls that are answered at this time or later. Without an offset, the time is UTC.
-        7 effective_from: Option<WallTime> = None, Any, since 14;
+        7 effective_from: Option<WallTime> = None, Any, since 14, rare true;
         /// It applies to calls that are answered before this time.
-        8 effective_until: Option<WallTime> = None, Any, since 14;
+        8 effective_until: Option<WallTime> = None, Any, since 14, rare true;
         /// Prefixes of the caller IDs that it is for. None: all callers.
-        9 origins: Vec<String> = Vec::new(), Text(TextKind::Prefix), since 14;
+        9 origins: Vec<String> = Vec::new(), Text(TextKind::Prefix), since 14, rare true;
         /// A trunk's calls to this prefix are refused; a gateway is not used for them.
         10 blocked: bool = false, Any, since 14;
         /// The price of a minute between two numbers of one US state.
-        11 intrastate: Option<UnitPrice> = None, Any, since 14;
+        11 intrastate: Option<UnitPrice> = None, Any, since 14, rare true;
         /// The price of a minute if the caller's or the callee's US state is unknown.
-        12 indeterminate: Option<UnitPrice> = None, Any, since 14;
+        12 indeterminate: Option<UnitPrice> = None, Any, since 14, rare true;
         /// An import sets this on the blocked rates of a deck, so that the next deck replaces them. Other blocks
         /// [stay](../billing/import.md#what-a-deck-leaves).
         13 imported: bool = false, Any, since 15;
@@ -70,6 +70,23 @@ settings! {
 }
 
 impl Rate {
+    /// The same rate for other callers.
+    pub fn with_origins(&self, origins: Vec<String>) -> Rate {
+        let mut rate = self.clone();
+        if rate.origins != origins {
+            rate.origins = origins;
+        }
+        rate
+    }
+
+    /// The same rate from another time on.
+    pub fn with_start(mut self, effective_from: Option<WallTime>) -> Rate {
+        if self.effective_from != effective_from {
+            self.effective_from = effective_from;
+        }
+        self
+    }
+
     /// Whether the caller ID decides if it applies, or which of its prices.
     pub(crate) fn depends_on_caller(&self) -> bool {
         !self.origins.is_empty() || self.intrastate.is_some() || self.indeterminate.is_some()

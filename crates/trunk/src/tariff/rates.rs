@@ -3,7 +3,6 @@
 use imbl::{OrdMap, Vector};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
-use smol_str::SmolStr;
 
 use crate::numbering::country::calling_code;
 use crate::numbering::number::{is_extension, is_service_number};
@@ -17,9 +16,10 @@ pub struct Rates(Box<Indexed>);
 #[derive(Debug, Clone, Default)]
 struct Indexed {
     rows: Vector<Rate>,
-    /// The rows of each prefix, in their order.
-    outgoing: OrdMap<SmolStr, SmallVec<[u32; 4]>>,
-    incoming: OrdMap<SmolStr, SmallVec<[u32; 4]>>,
+    /// The last row for each [hash](key) of a prefix and a direction.
+    last_rows: OrdMap<u32, u32>,
+    /// For each row, the one before it with the same hash, or [`NO_ROW`].
+    previous_rows: Vector<u32>,
     prefix_bytes_max: usize,
     depend_on_caller: bool,
     /// Whether some prefix has a plus. Otherwise all of them may be international numbers.
@@ -51,8 +51,15 @@ impl Rates {
         prefix: &str,
         incoming: bool,
     ) -> impl DoubleEndedIterator<Item = &Rate> + use<'_> {
-        let index = if incoming { &self.0.incoming } else { &self.0.outgoing };
-        index.get(prefix).into_iter().flatten().filter_map(|row| self.0.rows.get(*row as usize))
+        let mut rates = SmallVec::<[&Rate; 4]>::new();
+        let mut row = self.0.last_rows.get(&key(prefix, incoming)).copied().unwrap_or(NO_ROW) as usize;
+        while let Some(rate) = self.0.rows.get(row) {
+            if rate.prefix == prefix && rate.incoming == incoming {
+                rates.push(rate);
+            }
+            row = self.0.previous_rows[row] as usize;
+        }
+        rates.into_iter().rev()
     }
 
     /// The last rate of exactly this prefix.
@@ -139,10 +146,14 @@ impl Rates {
 
 impl Extend<Rate> for Rates {
     fn extend<I: IntoIterator<Item = Rate>>(&mut self, rates: I) {
-        let Indexed { rows, outgoing, incoming, prefix_bytes_max, depend_on_caller, has_plus } = &mut *self.0;
-        for rate in rates {
-            let index = if rate.incoming { &mut *incoming } else { &mut *outgoing };
-            index.entry(rate.prefix.clone()).or_default().push(u32::try_from(rows.len()).unwrap_or(u32::MAX));
+        let Indexed { rows, last_rows, previous_rows, prefix_bytes_max, depend_on_caller, has_plus } =
+            &mut *self.0;
+        let mut recent = Vec::new();
+        for mut rate in rates {
+            rate.rare.share(&mut recent);
+            let row = u32::try_from(rows.len()).expect("a tariff has fewer rates than memory would hold");
+            previous_rows
+                .push_back(last_rows.insert(key(&rate.prefix, rate.incoming), row).unwrap_or(NO_ROW));
             *prefix_bytes_max = rate.prefix.len().max(*prefix_bytes_max);
             *depend_on_caller |= rate.depends_on_caller();
             *has_plus |= rate.prefix.starts_with('+');
@@ -182,5 +193,53 @@ impl Serialize for Rates {
 impl<'de> Deserialize<'de> for Rates {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Rates, D::Error> {
         Vec::deserialize(deserializer).map(Rates::from)
+    }
+}
+
+/// The FNV-1a hash of a direction and a prefix. As a key it takes a sixth of the prefix's room.
+fn key(prefix: &str, incoming: bool) -> u32 {
+    let bytes = std::iter::once(u8::from(incoming)).chain(prefix.bytes());
+    bytes.fold(0x811C_9DC5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+}
+
+const NO_ROW: u32 = u32::MAX;
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn prefixes_with_the_same_hash_keep_their_own_rates() {
+        let mut seen = BTreeMap::new();
+        let mut prefixes = (0..2_000_000_u64).map(|number| format!("+{}", number * 7_919));
+        let (first, second) = prefixes
+            .find_map(|prefix| Some((seen.insert(key(&prefix, false), prefix.clone())?, prefix)))
+            .unwrap();
+        let rate = |prefix: &str, name: &str| Rate {
+            prefix: prefix.into(),
+            destination: name.into(),
+            ..Rate::default()
+        };
+        let rates = Rates::from(vec![rate(&first, "a"), rate(&second, "b"), rate(&first, "c")]);
+        let names = |prefix: &str| {
+            rates.of_prefix(prefix, false).map(|rate| rate.destination.as_str()).collect::<String>()
+        };
+        assert_eq!([names(&first), names(&second)], ["ac", "b"]);
+    }
+
+    #[test]
+    fn rare_settings_take_one_word_and_equal_ones_are_stored_once() {
+        assert_eq!(size_of::<Rate>(), 80);
+        let rate = |prefix: &str| {
+            let mut rate = Rate { prefix: prefix.into(), ..Rate::default() };
+            rate.increments = Some([60, 1]);
+            rate
+        };
+        let rates = Rates::from(vec![rate("+31"), rate("+32")]);
+        let [first, second] = ["+31", "+32"].map(|prefix| rates.get(prefix, false).unwrap());
+        assert_eq!(second.increments, Some([60, 1]));
+        assert!(std::ptr::eq(first.rare.get(), second.rare.get()));
     }
 }

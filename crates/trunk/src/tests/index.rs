@@ -139,3 +139,70 @@ fn indexes_after_many_changes_are_those_of_the_resources_alone() {
     }
     assert!((500..1_400).contains(&made), "changes were made and refused: {made}");
 }
+
+/// A route, a gateway or a tariff. Few names, prefixes and currencies make conflicts frequent.
+fn routing_resource(dice: &mut Dice) -> Resource {
+    let prefixes: Vec<String> = (0..dice.below(3)).map(|_| format!("+3{}", dice.below(9))).collect();
+    let tenant = (dice.below(5) == 0).then(|| dice.name("c"));
+    match dice.below(5) {
+        0 => {
+            let currency = if dice.below(6) == 0 { "USD" } else { "EUR" }.to_owned();
+            Resource::Tariff(Tariff { name: dice.name("p"), currency, ..Tariff::default() })
+        }
+        1 | 2 => {
+            let tariff = (dice.below(2) == 0).then(|| dice.name("p"));
+            Resource::Gateway(Box::new(Gateway { prefixes, tenant, tariff, ..Gateway::new(dice.name("g")) }))
+        }
+        _ => {
+            let gateways = vec![dice.name("g")];
+            Resource::Route(Route { prefixes, tenant, gateways, ..Route::new(dice.name("r")) })
+        }
+    }
+}
+
+#[test]
+fn a_change_of_routing_has_the_conflicts_and_the_carriers_that_a_full_search_finds() {
+    let mut dice = Dice(7);
+    let mut resources = Resources::default();
+    let (mut conflicts, mut clean) = (0, 0);
+    for _ in 0..3_000 {
+        let mut next = resources.clone();
+        let resource = routing_resource(&mut dice);
+        if dice.below(4) == 0 {
+            if next.remove_unless_named(resource.kind(), resource.name()).is_err() {
+                continue;
+            }
+        } else if next.insert(resource) == Change::Unchanged {
+            continue;
+        }
+        let has_conflict = next.check_ways().is_err();
+        assert_eq!(next.index.routing_changes.has_conflict(&next), has_conflict);
+        conflicts += usize::from(has_conflict);
+        clean += usize::from(!has_conflict);
+        // Stored data is not checked, so it may have a conflict.
+        if !has_conflict || dice.below(20) == 0 {
+            next.settle();
+            resources = next;
+        }
+
+        let mut rebuilt = Resources::default();
+        for resource in
+            [Kind::Tariff, Kind::Gateway, Kind::Route].into_iter().flat_map(|kind| resources.all(kind))
+        {
+            rebuilt.insert(resource);
+        }
+        let (tenant, number) = (dice.name("c"), format!("+3{}1234567", dice.below(9)));
+        let routed = crate::carriers::Routed {
+            call: Rated::outgoing(&number, "", machine::WallTime(0)),
+            country: None,
+            reach: crate::carriers::Reach::Public,
+            prefixes: crate::carriers::Prefixes::All,
+        };
+        let chosen = |resources: &Resources| -> Vec<Gateway> {
+            let carriers = resources.carriers_of(Some(&tenant), routed, 1);
+            carriers.iter().map(|carried| Gateway::clone(carried.gateway)).collect()
+        };
+        assert_eq!(chosen(&resources), chosen(&rebuilt));
+    }
+    assert!(conflicts > 300 && clean > 300, "{conflicts} with a conflict, {clean} without");
+}

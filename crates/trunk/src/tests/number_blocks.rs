@@ -6,7 +6,9 @@ use crate::fixture::{Set, gateway, name, number, spec, tenant, trunk};
 use crate::{Kind, Number, NumberFilter, Party, Resource, Resources, Tenant, Trunk};
 
 fn block(first: &str, last: &str, of: &str) -> Number {
-    Number { last: Some(name(last)), ..number(first, of) }
+    let mut block = number(first, of);
+    block.last = Some(name(last));
+    block
 }
 
 /// Trunk `a` of tenant `t` has a block, in which `b` has one number and one is stock. `b` has a number with extensions.

@@ -111,7 +111,7 @@ impl NumberQuery {
 impl NumberQuery {
     /// Whether any route or gateway has a portability service.
     pub fn is_any_service(resources: &Resources) -> bool {
-        resources.index.carriers.as_ref().is_some_and(|it| it.looks_up_numbers())
+        resources.index.carriers.looks_up_numbers()
     }
 
     /// The numbers to look up before a call is planned: the called one, or those to which it is forwarded.
