@@ -11,7 +11,8 @@ use crate::output;
 /// a call up takes 1 ms, which is nothing beside that.
 const CALLS_PER_CORE: u64 = 1_000;
 
-/// Calls that the process relays in a third of a core's time, with SRTP on both legs.
+/// Calls that the process relays in a third of a core's time, with SRTP on both legs. A caller who waits in a queue counts as one:
+/// the process plays its music.
 const RELAYED_PER_CORE: u64 = 333;
 
 /// Calls with G.722 or Opus that a core carries.
@@ -67,6 +68,8 @@ struct Plan {
     transcoded: u64,
     /// And those that are recorded.
     recorded: u64,
+    /// The callers who wait in queues.
+    waiting: u64,
 }
 
 impl Plan {
@@ -82,6 +85,7 @@ impl Plan {
             kbit_per_second: (channels * 2 * BITS_PER_LEG).div_ceil(1_000),
             transcoded: 0,
             recorded: 0,
+            waiting: 0,
         }
     }
 
@@ -89,10 +93,11 @@ impl Plan {
     fn with(self, args: &PlanArgs) -> Self {
         let [transcoded, recorded, srtp] =
             [args.transcoded, args.recorded, args.srtp].map(|it| (self.channels * it).div_ceil(100));
-        let relayed = (recorded + srtp).min(self.channels - transcoded);
+        let waiting = args.expected.seats.map_or(0, |seats| self.channels - seats);
+        let relayed = (recorded + srtp + waiting).min(self.channels - transcoded);
         let more = |calls: u64, per_core: u64| calls * (CALLS_PER_CORE / per_core - 1);
         let load = self.channels + more(transcoded, TRANSCODED_PER_CORE) + more(relayed, RELAYED_PER_CORE);
-        Self { nodes: Plan::of(load, self.cores).nodes, transcoded, recorded, ..self }
+        Self { nodes: Plan::of(load, self.cores).nodes, transcoded, recorded, waiting, ..self }
     }
 
     /// The lines about transcoding and recording.
@@ -126,6 +131,7 @@ impl Plan {
             "kbit_per_second": self.kbit_per_second,
             "transcoded": self.transcoded,
             "recorded": self.recorded,
+            "waiting": self.waiting,
             "recording_kbit_per_second": self.recorded * RECORDED_KBIT,
         });
         let asked = [
@@ -143,18 +149,28 @@ impl Plan {
         let Self { channels, nodes, cores, ports, kbit_per_second, .. } = self;
         let (first, services) = (10_000, self.services());
         let last = first + ports - 1;
+        // A caller who waits takes a channel of the carrier, but none of the agents' trunk.
+        let limit = match self.waiting {
+            0 => channels.to_string(),
+            waiting => format!("{} for the agents; {waiting} callers wait", channels - waiting),
+        };
+        let shards = if *nodes >= SHARDED_FROM { USE_SHARDS } else { "" };
         let megabits = kbit_per_second.div_ceil(1_000);
         let (each, mostly) =
             (megabits.div_ceil(nodes - 1), if ports > &PORTS_MAX { TOO_MANY_PORTS } else { "" });
         format!(
-            "channels   {channels:>7}  the most calls at once: buy these, and set limits.concurrent = {channels}\n\
+            "channels   {channels:>7}  the most calls at once: buy these, and set limits.concurrent = {limit}\n\
              nodes      {nodes:>7}  one may die, and the others carry every call\n\
              cores      {cores:>7}  in each node\n\
              ports      {ports:>7}  UDP at each node, four a call and the emergency reserve: [media] ports = \"{first}-{last}\", open in the firewall\n\
-             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{mostly}"
+             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{shards}{mostly}"
         )
     }
 }
+
+/// The size of the smallest cluster that can have shards.
+const SHARDED_FROM: u64 = 6;
+const USE_SHARDS: &str = "\nSet [cluster] shard_size = 3, so that three nodes keep each call, and not all.\n";
 
 /// From 10,000 on there are no more.
 const PORTS_MAX: u64 = 55_536;
@@ -223,6 +239,11 @@ mod tests {
             (&7_500.into(), &13.into(), &5_000.into())
         );
         assert_eq!(planned(&["--calls", "7500"])["nodes"], 5);
+        // 5,000 calls in the kernel and 2,500 waiting callers count as 12,500: seven nodes, and a spare.
+        let plan = planned(&["--seats", "5000"]);
+        assert_eq!((&plan["waiting"], &plan["nodes"]), (&2_500.into(), &8.into()));
+        let table = Plan { waiting: 2_500, ..Plan::of(7_500, 2) }.table();
+        assert!(table.contains("limits.concurrent = 5000 for the agents"), "{table}");
         assert!(Cli::try_parse_from(["banyan", "plan"]).is_err(), "of what?");
         assert!(Cli::try_parse_from(["banyan", "plan", "--calls", "5", "--seats", "5"]).is_err());
     }
