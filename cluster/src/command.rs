@@ -338,6 +338,8 @@ pub enum Outcome {
     Elsewhere,
     /// The capacity that a call needs is granted to shards and is being revoked; nothing else changed.
     Lent,
+    /// A shard has asked the main group to decide a call's change, in its event of this number; nothing else changed.
+    Requested(u64),
 }
 
 /// Why a command about nodes, homes or the version was refused.

@@ -80,7 +80,8 @@ pub use replica::Applied;
 pub use sink::{SinkProgress, SinkReport, SinkStep};
 pub use state::{
     APPLY_VERSION, Activation, Calendar, CalendarReport, Delta, HomeKind, LiveCall, LiveCallCounts,
-    LiveCalls, Owners, Restore, SnapshotError, StageOrder, State, Usage,
+    LiveCalls, Owners, QueueFigures, QueueHistory, QueueInterval, Restore, SnapshotError, StageOrder, State,
+    Usage,
 };
 pub use statement::{ClosedStatement, SavedUsage, Statements, UsageExtent, UsageSum};
 pub use unpriced::UnpricedCall;

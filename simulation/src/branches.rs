@@ -71,6 +71,7 @@ impl Branches {
         for delta in deltas {
             match delta {
                 Delta::Summary(it) if it.answered_at.is_none() => self.take("shard-call=admitted".to_owned()),
+                Delta::Decided(_) => self.take("shard-call=decided".to_owned()),
                 Delta::HandedOver(_) => self.take("shard-call=handed-over".to_owned()),
                 _ => {}
             }
@@ -234,6 +235,7 @@ const fn word(outcome: &Outcome) -> &'static str {
         Outcome::Booted(_) => "booted",
         Outcome::Elsewhere => "elsewhere",
         Outcome::Lent => "lent",
+        Outcome::Requested(_) => "requested",
         Outcome::Call(call::Outcome::Target(_)) => "target",
         Outcome::Call(call::Outcome::Limited(_)) => "limited",
         Outcome::Call(call::Outcome::Duplicate(_)) => "duplicate",

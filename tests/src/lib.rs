@@ -20,6 +20,7 @@
 pub mod baresip;
 pub mod bot;
 pub mod carrier;
+pub mod centre;
 pub mod certificate;
 pub mod collector;
 pub mod console;

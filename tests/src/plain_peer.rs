@@ -176,13 +176,17 @@ impl End {
     }
 }
 
-pub(crate) fn bind(at: SocketAddr) -> UdpSocket {
+/// A socket that does not block.
+///
+/// # Panics
+/// When the port is taken.
+pub fn bind(at: SocketAddr) -> UdpSocket {
     let socket = UdpSocket::bind(at).expect("the port is free");
     socket.set_nonblocking(true).expect("it is open");
     socket
 }
 
 /// The rest of the first line that has this text.
-pub(crate) fn after<'a>(message: &'a str, start: &str) -> &'a str {
+pub fn after<'a>(message: &'a str, start: &str) -> &'a str {
     message.split_once(start).and_then(|(_, rest)| rest.lines().next()).unwrap_or_default()
 }

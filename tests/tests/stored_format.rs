@@ -63,6 +63,7 @@ fn additions_need_a_new_version_and_changes_are_refused() {
     for (from, to, expected) in [
         (" p: u8", " /// Text.\n pub p: u8", [true, true]),
         ("Any", "Within(1, 9)", [true, true]),
+        ("S {\n 1 s: u8 = LOW, Any;", "S with R {\n 1 s: u8 = LOW, Any, rare true;", [true, true]),
         ("B,", "B,\n C,", [false, true]),
         ("n: u8,", "n: u8,\n #[serde(index = 2, skip_serializing_if = \"f\")]\n m: u8,", [false, true]),
         ("Any;", "Any;\n 2 t: u8 = 0, Any, since 999;", [false, true]),
@@ -108,7 +109,10 @@ fn declarations(file: &Source) -> BTreeSet<String> {
         let (attributes, title) = head.rsplit_once(")] ").unwrap_or(("", head));
         if head == "settings!" || head == "words!" {
             let (title, body) = body.split_once(" { ").expect("a name and a body");
-            let name = title.rsplit(' ').next().expect("a name");
+            let title = title.rsplit(")] ").next().expect("a title");
+            // `Name with RareName` is stored as `Name` is.
+            let name =
+                title.split(" with ").next().and_then(|title| title.rsplit(' ').next()).expect("a name");
             if head == "words!" {
                 lines.extend(variants(name, body));
                 continue;
@@ -116,8 +120,9 @@ fn declarations(file: &Source) -> BTreeSet<String> {
             for setting in split(body, ';') {
                 let (field, rest) = setting.split_once(" = ").expect("a default");
                 let mut parts = split(rest, ',');
-                // The check of a setting is not stored.
+                // Neither the check of a setting nor its place in memory is stored.
                 parts.remove(1);
+                parts.retain(|part| *part != "rare true");
                 lines.insert(format!("settings {name} | {field} = {}", parts.join(", ")));
             }
         } else if attributes.contains("SerializeIndexed") {

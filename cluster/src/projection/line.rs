@@ -1,7 +1,7 @@
 //! A CDR as a line of JSON, with the contract's names. What does not exist yet is null.
 
 use machine::WallTime;
-use record::{CalledTenant, Cdr, CdrOwners, HangupBy, LegQuality};
+use record::{CalledTenant, Cdr, CdrOwners, HangupBy, LegQuality, QueueOutcome, QueueVisit};
 use serde::{Serialize, Serializer};
 use trunk::{TenantId, Word as _};
 
@@ -98,6 +98,7 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         bad_audio: audio::bad_side(cdr),
         tenant_id: cdr.tenant_id().as_ref().map(Id),
         owners: cdr.owners.as_deref().map(Owners::of),
+        queues: cdr.queues.iter().map(Visit::of).collect::<Vec<_>>(),
     }
 }
 
@@ -137,6 +138,31 @@ struct Attempt<'a> {
     gateway: Option<&'a str>,
     ringing_at: Option<Civil>,
     forwarded: bool,
+}
+
+#[derive(Serialize)]
+struct Visit<'a> {
+    trunk: &'a str,
+    flow: &'a str,
+    step: u32,
+    tenant_id: Option<Id<'a>>,
+    joined_at: Civil,
+    wait_ms: u64,
+    outcome: Option<&'static str>,
+}
+
+impl Visit<'_> {
+    fn of(visit: &QueueVisit) -> Visit<'_> {
+        Visit {
+            trunk: &visit.queue.trunk,
+            flow: &visit.queue.flow,
+            step: visit.queue.step_number(),
+            tenant_id: visit.tenant.as_ref().map(Id),
+            joined_at: Civil(visit.joined_at),
+            wait_ms: visit.wait_ms,
+            outcome: visit.outcome.map(QueueOutcome::word),
+        }
+    }
 }
 
 #[derive(Serialize)]

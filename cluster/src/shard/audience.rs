@@ -69,8 +69,8 @@ impl Audience {
         let mut batch = batch.clone();
         self.route(|router| {
             batch.commands.retain(|command| match command {
-                Command::Call { call, home, epoch, .. } => {
-                    router.lost(ShardId(batch.shard), (*home, *epoch, *call))
+                Command::Call { call, home, epoch, command } => {
+                    router.lost(ShardId(batch.shard), (*home, *epoch, *call), command)
                 }
                 _ => true,
             });
@@ -97,6 +97,11 @@ impl Applied for Audience {
     fn deltas(&mut self, index: u64, deltas: &[Delta]) {
         if deltas.iter().any(|delta| matches!(delta, Delta::HomeMoved { .. })) {
             self.route(Router::forget_lost_homes);
+        }
+        for delta in deltas {
+            if let Delta::Decided(decision) = delta {
+                self.route(|router| router.decided(decision));
+            }
         }
         if deltas.iter().any(|delta| matches!(delta, Delta::Shards)) {
             self.route(Router::retry);

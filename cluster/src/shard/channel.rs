@@ -8,9 +8,9 @@ use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
 use record::{CallId, CallRecord, Cdr, Epoch, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
-use trunk::Scope;
+use trunk::{Scope, Slot};
 
-use super::{Admitted, ShardId};
+use super::{Admitted, CallStatus, Request, ShardId};
 
 /// A command to the main group about shards.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -87,6 +87,12 @@ pub enum ShardEvent {
     Returned(Scope),
     /// It uses a nonce no more.
     ReturnedNonce(Nonce),
+    /// It has admitted a free call, with a token of its gateway in place of its trunk's. Since version 16, as are those that follow.
+    AdmittedFree(Admitted),
+    /// A call has these slots and this status now.
+    Changed(CallId, Vec<Slot>, Box<CallStatus>),
+    /// A call waits for a decision.
+    Requested(Box<Request>),
 }
 
 /// A nonce: when it was issued, and its salt.

@@ -12,9 +12,11 @@ mod forwarder;
 mod frozen;
 mod member;
 mod plan;
+mod request;
 mod router;
 mod service;
 mod state;
+mod status;
 mod summary;
 mod takeover;
 mod upkeep;
@@ -30,11 +32,13 @@ pub use channel::{MessageBatch, Nonce, Order, ShardCommand, ShardEvent};
 pub(crate) use forwarder::concurrent_batches;
 pub use frozen::{FrozenCalls, FrozenRange};
 pub use plan::next_step;
+pub use request::{Candidate, Decision, Need, Request, Ruling};
 pub(crate) use service::MainGroup;
 pub use service::Shards;
 pub use state::ShardState;
-pub(crate) use summary::tokens_for;
+pub use status::{CallStatus, QueuedCaller};
 pub use summary::{Admitted, CallSummary};
+pub(crate) use summary::{free_tokens, tokens_for};
 
 /// A group. A number is never used again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

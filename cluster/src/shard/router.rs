@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use machine::Instant;
 use machine::museum::planted;
-use record::{Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Ports};
+use record::{Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Ports, ShardCallCommand};
 
 use super::member::Member;
 use super::takeover::Takeover;
-use super::{MainGroup, ShardCommand, ShardId};
+use super::{Decision, MainGroup, Ruling, ShardCommand, ShardId};
 use crate::command::{Command, Outcome};
 use crate::proposer::Urgency;
 use crate::raft::Leader;
-use crate::state::{State, first_tokens, may_admit};
+use crate::state::{State, first_tokens, is_free, may_admit};
 
 /// A call, as one holder of its home carries it.
 pub(super) type Key = (HomeId, Epoch, CallId);
@@ -28,6 +28,8 @@ pub(super) struct Router {
     ways: BTreeMap<Key, CallRouting>,
     /// Calls that wait for revoked quota to return.
     deferred: BTreeSet<Key>,
+    /// The changes that shards have asked the main group to decide, each with the number of its request.
+    requests: BTreeMap<Key, (u64, Change)>,
     /// This node's homes whose calls from an earlier epoch are in shards.
     pub(super) takeovers: BTreeMap<HomeId, Takeover>,
 }
@@ -46,12 +48,14 @@ struct CallRouting {
     /// Whether it is an emergency call: it never waits, and what it did without a majority is recorded in one batch.
     is_emergency: bool,
     waiting: VecDeque<(CallCommand, Urgency)>,
+    /// The last decision about it. It may arrive before this node's replica of the shard has applied the request.
+    decision: Option<Box<Decision>>,
 }
 
 impl Router {
     pub(super) fn new(main: Arc<MainGroup>) -> Router {
-        let (members, ways, deferred, takeovers) = Default::default();
-        Router { main, members, ways, deferred, takeovers }
+        let (members, ways, deferred, requests, takeovers) = Default::default();
+        Router { main, members, ways, deferred, requests, takeovers }
     }
 
     /// Proposes a command, or keeps it until that can be done.
@@ -88,13 +92,14 @@ impl Router {
         if has_spare_ports {
             return None;
         }
-        let tokens = first_tokens(admit);
-        let member = self.main.replica.read(|state| {
+        let (member, tokens) = self.main.replica.read(|state| {
+            let tokens = first_tokens(state, admit);
             // A shard is fenced only for the homes that its users lose after it was founded.
             let holds = state.holds(self.main.config.node, home, epoch);
             // While another shard has yet to hand over this home's calls, this INVITE may retransmit one of them.
             let is_clear = state.shards().claimed_at(home).is_none();
-            self.own(state).filter(|it| holds && is_clear && may_admit(state, it.id, admit, &tokens))
+            let member = self.own(state)?;
+            (holds && is_clear && may_admit(state, member.id, admit, &tokens)).then_some((member, tokens))
         })?;
         let has_tokens = || member.read(|it| tokens.iter().all(|(of, needed)| it.tokens(of) >= *needed));
         // Without tokens the shard gives the nonce back, which is quicker than to recall it.
@@ -128,6 +133,7 @@ impl Router {
             // The main group decides by all that this node knows.
             self.carry_all();
         }
+        let command = if member.is_some() { for_shard(&self.main, command) } else { command.into_plain() };
         member
             .map_or(&self.main.proposer, |it| &it.outbox.proposer)
             .propose(key.0, key.1, key.2, command, urgency);
@@ -156,8 +162,16 @@ impl Router {
         way.sent -= 1;
         way.is_blocked &= way.sent > 0;
         let member = self.members.get(&by);
+        if let Outcome::Requested(number) = outcome
+            && let CallCommand::Change(change) = command.clone().into_plain()
+        {
+            way.is_blocked = true;
+            self.requests.insert(key, (number, change));
+            self.follow_request(key);
+            return None;
+        }
         let Outcome::Call(mut outcome) = outcome else {
-            way.waiting.push_front((command.clone(), Urgency::Urgent));
+            way.waiting.push_front((command.clone().into_plain(), Urgency::Urgent));
             if let Some(member) = member {
                 fetch(&self.main, member, [(&key, way)]);
                 self.resume(key);
@@ -184,8 +198,56 @@ impl Router {
         Some(outcome)
     }
 
+    /// Handles the main group's decision about a request. Every node gets every decision.
+    pub(super) fn decided(&mut self, decision: &Decision) {
+        if let Some(way) = self.ways.get_mut(&decision.key).filter(|way| way.group != ShardId::MAIN) {
+            way.decision = Some(Box::new(decision.clone()));
+            self.follow_request(decision.key);
+        }
+    }
+
+    /// Continues a call whose request is decided, or whose decision this node will never see.
+    fn follow_request(&mut self, key: Key) {
+        let (Some((number, _)), Some(way)) = (self.requests.get(&key), self.ways.get_mut(&key)) else {
+            return;
+        };
+        let ruling = match way.decision.take().filter(|decision| decision.number == *number) {
+            Some(decision) => decision.ruling,
+            None => {
+                // A snapshot may have replaced the entry that had the decision.
+                let is_unread = |state: &State| {
+                    state.shards().get(way.group).is_some_and(|shard| shard.post.read < *number)
+                };
+                if self.main.replica.read(is_unread) {
+                    return;
+                }
+                Ruling::Unknown
+            }
+        };
+        self.end_request(key, ruling);
+    }
+
+    fn end_request(&mut self, key: Key, ruling: Ruling) {
+        let (Some((_, change)), Some(way)) = (self.requests.remove(&key), self.ways.get_mut(&key)) else {
+            return;
+        };
+        let next = match ruling {
+            Ruling::Made(result) => CallCommand::InShard(ShardCallCommand::Decided(change, result)),
+            Ruling::Later => CallCommand::Change(change),
+            Ruling::Unknown => {
+                if let Some(member) = self.members.get(&way.group) {
+                    fetch(&self.main, member, [(&key, &mut *way)]);
+                }
+                CallCommand::Change(change)
+            }
+        };
+        way.is_blocked = false;
+        way.waiting.push_front((next, Urgency::Urgent));
+        self.resume(key);
+    }
+
     /// Handles a command whose outcome is unknown. Returns whether its call has to resume from its record.
-    pub(super) fn lost(&mut self, by: ShardId, key: Key) -> bool {
+    pub(super) fn lost(&mut self, by: ShardId, key: Key, command: &CallCommand) -> bool {
         let Some(way) = self.ways.get_mut(&key).filter(|way| way.group == by && way.sent > 0) else {
             return false;
         };
@@ -194,13 +256,22 @@ impl Router {
         way.waiting.clear();
         if self.members.get(&by).is_some_and(|it| it.read(|state| state.call(key.2).is_none())) {
             *way = CallRouting::default();
+        } else if let (Some(member), CallCommand::InShard(ShardCallCommand::Request(_))) =
+            (self.members.get(&by), command)
+            && way.sent == 0
+        {
+            // The main group may have granted a place or slots that the record will not get. The move releases them.
+            fetch(&self.main, member, [(&key, way)]);
         }
         self.resume(key);
         true
     }
 
-    /// Asks again for the calls that wait for what was recalled.
+    /// Asks again for the calls that wait for what was recalled, and finds those whose decision was missed.
     pub(super) fn retry(&mut self) {
+        for key in self.requests.keys().copied().collect::<Vec<_>>() {
+            self.follow_request(key);
+        }
         for key in std::mem::take(&mut self.deferred) {
             self.ways.entry(key).and_modify(|way| way.is_blocked = false);
             self.resume(key);
@@ -213,7 +284,7 @@ impl Router {
         let mut stuck: BTreeMap<Key, Vec<CallCommand>> = BTreeMap::new();
         for command in member.outbox.proposer.pending(|it| matches!(it, Command::Call { .. })) {
             if let Command::Call { call, home, epoch, command } = command {
-                stuck.entry((home, epoch, call)).or_default().push(command);
+                stuck.entry((home, epoch, call)).or_default().push(command.into_plain());
             }
         }
         for (key, commands) in stuck {
@@ -235,9 +306,14 @@ impl Router {
 
     /// Moves at most `most` calls from a shard to the main group, of one home or of any. Returns their number.
     pub(super) fn fetch_some(&mut self, member: &Member, home: Option<HomeId>, most: usize) -> usize {
-        let is_meant = |key: &Key, way: &mut CallRouting| {
-            way.group == member.id && way.sent == 0 && home.is_none_or(|it| it == key.0)
-        };
+        let is_in_scope =
+            |key: &Key, way: &CallRouting| way.group == member.id && home.is_none_or(|home| home == key.0);
+        let requesting =
+            self.requests.keys().filter(|key| self.ways.get(key).is_some_and(|way| is_in_scope(key, way)));
+        for key in requesting.copied().collect::<Vec<_>>() {
+            self.end_request(key, Ruling::Unknown);
+        }
+        let is_meant = |key: &Key, way: &mut CallRouting| is_in_scope(key, way) && way.sent == 0;
         let mut resting: Vec<_> = self.ways.extract_if(.., is_meant).take(most).collect();
         fetch(&self.main, member, resting.iter_mut().map(|(key, way)| (&*key, way)));
         resting.len()
@@ -249,6 +325,7 @@ impl Router {
         let held = self.main.replica.read(|state| state.held(self.main.config.node));
         let is_held = |key: &Key| held.iter().any(|it| (it.home, it.epoch) == (key.0, key.1));
         self.ways.retain(|key, way| way.group == ShardId::MAIN || is_held(key));
+        self.requests.retain(|key, _| self.ways.contains_key(key));
     }
 
     /// Starts, continues and ends takeovers. Returns when to be called again, and whether one has just become complete.
@@ -314,6 +391,21 @@ fn fetch<'a>(
         }
         from.carry_all();
         main.tell(ShardCommand::Fetch(records));
+    }
+}
+
+/// The form of a command in which a shard keeps its call, if all nodes know that form.
+fn for_shard(main: &MainGroup, command: CallCommand) -> CallCommand {
+    match command {
+        CallCommand::Admit(admit) if main.replica.read(|state| is_free(state, &admit)) => {
+            CallCommand::InShard(ShardCallCommand::AdmitFree(admit))
+        }
+        CallCommand::Change(change @ (Change::Attempt(_) | Change::Ivr(_) | Change::Services(_)))
+            if main.replica.read(|state| state.version().shards_keep_flows()) =>
+        {
+            CallCommand::InShard(ShardCallCommand::Request(change))
+        }
+        other => other,
     }
 }
 

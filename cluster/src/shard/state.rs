@@ -9,14 +9,17 @@ use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
 use record::{
-    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId, Incarnation, NodeId, Phase,
+    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId, Incarnation, Limited,
+    NodeId, Phase, ShardCallCommand,
 };
 use serde::{Deserialize, Serialize};
 use trunk::Scope;
 
 use super::channel::RECORDS_MAX;
+use super::request::Decider;
 use super::{
-    Admitted, ChannelEnd, FrozenCalls, FrozenRange, MessageBatch, Nonce, Order, ShardEvent, ShardId,
+    Admitted, CallStatus, ChannelEnd, FrozenCalls, FrozenRange, MessageBatch, Nonce, Order, Request,
+    ShardEvent, ShardId,
 };
 use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict};
 use crate::sections;
@@ -47,6 +50,9 @@ pub struct ShardState {
     /// Whether it has applied a batch with numbered fields: then every member reads them in a snapshot.
     #[serde(skip)]
     is_numbered: bool,
+    /// Whether it has applied a command of version 16: then every node reads the status of its calls.
+    #[serde(skip)]
+    reports_status: bool,
 }
 
 /// A part of a snapshot.
@@ -60,6 +66,8 @@ enum Section {
     Numbered,
     Call(Arc<CallRecord>),
     ShardEvent(ShardEvent),
+    /// Since version 16.
+    ReportsStatus,
 }
 
 impl ShardState {
@@ -119,7 +127,17 @@ impl ShardState {
                 Outcome::Call(record::Outcome::Stale)
             }
             Command::Call { call, home, epoch, command: CallCommand::Admit(admit) } => {
-                self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit)
+                self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit, false)
+            }
+            Command::Call { call, home, epoch, command: CallCommand::InShard(command) } => {
+                self.reports_status = true;
+                match command {
+                    ShardCallCommand::AdmitFree(admit) => {
+                        self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit, true)
+                    }
+                    ShardCallCommand::Request(change) => self.request(batch.node, *call, change, ended),
+                    ShardCallCommand::Decided(change, result) => self.decided(*call, change, result),
+                }
             }
             Command::Call { call, command: CallCommand::Change(change), .. } => {
                 self.change(batch.node, *call, change, ended)
@@ -134,7 +152,14 @@ impl ShardState {
         Verdict::Applied(batch.commands.iter().map(outcome).collect())
     }
 
-    fn admit(&mut self, shard: ShardId, id: CallId, home: (HomeId, Epoch), admit: &Arc<Admit>) -> Outcome {
+    fn admit(
+        &mut self,
+        shard: ShardId,
+        id: CallId,
+        home: (HomeId, Epoch),
+        admit: &Arc<Admit>,
+        is_free: bool,
+    ) -> Outcome {
         let nonce = admit.proof.as_ref().map(Nonce::of);
         let Some(admitted) = Admitted::new(shard, id, home, admit) else { return Outcome::Elsewhere };
         let mut is_first = |it: Nonce| {
@@ -146,7 +171,7 @@ impl ShardState {
         if nonce.is_some_and(|it| !shard.is_named_by(it.1) || !is_first(it)) {
             return Outcome::Elsewhere;
         }
-        let tokens = admitted.tokens();
+        let tokens = admitted.tokens(is_free);
         let is_short = tokens.iter().any(|(scope, needed)| self.tokens(scope) < *needed);
         if is_short || self.dialogs.contains(&admit.key.dialog) {
             nonce.into_iter().for_each(|nonce| self.post.write(ShardEvent::ReturnedNonce(nonce)));
@@ -159,7 +184,11 @@ impl ShardState {
             self.tokens.entry(scope).and_modify(|left| *left -= needed);
         }
         self.keep(Arc::new(CallRecord::admitted(id, home.0, home.1, admit.clone(), 0, self.time)));
-        self.post.write(ShardEvent::Admitted(admitted));
+        self.post.write(if is_free {
+            ShardEvent::AdmittedFree(admitted)
+        } else {
+            ShardEvent::Admitted(admitted)
+        });
         Outcome::Call(record::Outcome::Target(0))
     }
 
@@ -170,15 +199,12 @@ impl ShardState {
         change: &Change,
         ended: &mut Vec<Arc<CallRecord>>,
     ) -> Outcome {
-        let Some(record) = self.calls.get_mut(&id) else { return Outcome::Call(record::Outcome::Stale) };
+        let Some(record) = self.calls.get(&id) else { return Outcome::Call(record::Outcome::Stale) };
         if !may_apply_alone(record, change) {
             return Outcome::Elsewhere;
         }
         match change {
-            Change::Attempt(attempt) => {
-                Arc::make_mut(record).apply(change, Some(attempt.from_target), self.time);
-                return Outcome::Call(record::Outcome::Target(attempt.from_target));
-            }
+            Change::Attempt(attempt) => self.apply_change(id, change, Some(attempt.from_target)),
             Change::End(end) => {
                 let refused = matches!(record.phase, Phase::Ringing { .. }).then_some(end.status);
                 let mut cdr = Cdr::ended(record, end, None, (by, by));
@@ -187,15 +213,81 @@ impl ShardState {
                 }
                 self.post.write(ShardEvent::Ended(Arc::new(cdr), refused));
                 ended.extend(self.forget(id));
+                Outcome::Call(record::Outcome::Done)
             }
-            _ => {
-                Arc::make_mut(record).apply(change, None, self.time);
-                if let (Change::Confirm(_), Phase::Answered { confirm, .. }) = (change, &record.phase) {
-                    self.post.write(ShardEvent::Answered(id, confirm.answered_at, record.moments.answered));
-                }
+            _ => self.apply_change(id, change, None),
+        }
+    }
+
+    /// Applies a change, or asks the main group for what it needs.
+    fn request(
+        &mut self,
+        by: NodeId,
+        id: CallId,
+        change: &Change,
+        ended: &mut Vec<Arc<CallRecord>>,
+    ) -> Outcome {
+        let Some(record) = self.calls.get(&id) else { return Outcome::Call(record::Outcome::Stale) };
+        match Decider::of(record, change) {
+            None => self.change(by, id, change, ended),
+            Some(Decider::Shard(target)) => self.apply_change(id, change, target),
+            Some(Decider::Request(need)) => {
+                let number = self.post.written() + 1;
+                let request = Request { key: (record.home, record.epoch, id), number, need };
+                self.post.write(ShardEvent::Requested(Box::new(request)));
+                Outcome::Requested(number)
+            }
+            Some(Decider::Main) => Outcome::Elsewhere,
+        }
+    }
+
+    /// Applies a change as the main group has decided it.
+    fn decided(&mut self, id: CallId, change: &Change, result: &Result<u16, Box<Limited>>) -> Outcome {
+        if !self.calls.contains_key(&id) {
+            return Outcome::Call(record::Outcome::Stale);
+        }
+        let now = self.time;
+        match result {
+            Ok(target) => {
+                self.apply_change(id, change, matches!(change, Change::Attempt(_)).then_some(*target))
+            }
+            Err(limited) => {
+                self.update(id, |record| match change {
+                    Change::Ivr(ivr) => record.queues.note_full_queue(ivr),
+                    _ => record.apply(change, None, now),
+                });
+                Outcome::Call(record::Outcome::Limited(Limited::clone(limited)))
             }
         }
-        Outcome::Call(record::Outcome::Done)
+    }
+
+    /// Applies a change that is granted. An attempt gets `target`.
+    fn apply_change(&mut self, id: CallId, change: &Change, target: Option<u16>) -> Outcome {
+        let now = self.time;
+        let record = self.update(id, |record| record.apply(change, target, now));
+        if let (Change::Confirm(_), Phase::Answered { confirm, .. }) = (change, &record.phase) {
+            let event = ShardEvent::Answered(id, confirm.answered_at, record.moments.answered);
+            self.post.write(event);
+        }
+        Outcome::Call(target.map_or(record::Outcome::Done, record::Outcome::Target))
+    }
+
+    /// Changes a record, and reports its slots and status if they differ then.
+    fn update(&mut self, id: CallId, change: impl FnOnce(&mut CallRecord)) -> &CallRecord {
+        let record = Arc::make_mut(self.calls.get_mut(&id).expect("the caller has looked the call up"));
+        if !self.reports_status {
+            change(record);
+            return record;
+        }
+        // Only a flow changes a call's slots in a shard.
+        let slots = record.ivr.is_some().then(|| record.slots.clone());
+        let before = CallStatus::of(record);
+        change(record);
+        let status = CallStatus::of(record);
+        if status != before || slots.is_some_and(|slots| slots != record.slots) {
+            self.post.write(ShardEvent::Changed(id, record.slots.clone(), Box::new(status)));
+        }
+        record
     }
 
     fn obey(&mut self, order: &Order) {
@@ -263,8 +355,10 @@ impl ShardState {
                 .flatten()
                 .map_or(Section::ShardEvent(events), Section::OldNews)
         });
+        let reports_status = self.reports_status.then_some(Section::ReportsStatus);
         let head = std::iter::once(Section::Head(label, Box::new(self)))
-            .chain((!is_old).then_some(Section::Numbered));
+            .chain((!is_old).then_some(Section::Numbered))
+            .chain(reports_status);
         sections::write(MAGIC, head.chain(calls).chain(events).chain([Section::End]))
     }
 
@@ -278,6 +372,7 @@ impl ShardState {
             match (section, &mut read) {
                 (Section::Head(label, state), None) => read = Some((label, *state)),
                 (Section::Numbered, Some((_, state))) => state.is_numbered = true,
+                (Section::ReportsStatus, Some((_, state))) => state.reports_status = true,
                 (Section::OldCall(record), Some((_, state))) => state.keep(record.into_live()),
                 (Section::OldNews(events), Some((_, state))) => state.post.write(events.into_live()),
                 (Section::Call(record), Some((_, state))) => state.keep(record),
@@ -321,7 +416,7 @@ fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
     }
 }
 
-/// Whether an attempt leaves a call's outline as it is: another host of the same gateway, or the answer to a challenge.
+/// Whether an attempt leaves a call's summary as it is: another host of the same gateway, or the answer to a challenge.
 fn takes_nothing_new(record: &CallRecord, attempt: &Attempt) -> bool {
     let admit = attempt.admit(&record.admit);
     let Some(target) = admit.plan.targets.get(usize::from(attempt.from_target)) else { return false };

@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use machine::WallTime;
-use record::{Admit, CallId, CallRecord, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, Refuse};
+use record::{
+    Admit, CallId, CallRecord, Cdr, Epoch, Facts, HomeId, InviteKey, NodeId, Ports, QueueOutcome, Refuse,
+};
 use serde::{Deserialize, Serialize};
 use trunk::{Direction, Name, Party, Rating, Scope, Slot};
+
+use super::{CallStatus, QueuedCaller};
 
 /// A live call without its dialogs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +47,9 @@ pub struct CallSummary {
     pub slots: Vec<Slot>,
     /// The initial ports on which it receives RTP.
     pub ports: Option<Ports>,
+    /// Its status, once it has a flow or a recording. A snapshot has it in a section of its own.
+    #[serde(skip)]
+    pub status: Option<Box<CallStatus>>,
 }
 
 impl CallSummary {
@@ -59,10 +66,27 @@ impl CallSummary {
         self.caller.trunk().or(self.callee.trunk())
     }
 
-    /// The call's record under the key that the main group knows it by.
-    pub(crate) fn keyed(&self, mut record: Arc<CallRecord>) -> Arc<CallRecord> {
+    /// Its place in a queue.
+    pub fn queued(&self) -> Option<&QueuedCaller> {
+        self.status.as_ref()?.queued.as_ref()
+    }
+
+    /// The call's record with the key, the rank in a queue and the slots that the main group knows it by.
+    pub(crate) fn reconcile(&self, mut record: Arc<CallRecord>) -> Arc<CallRecord> {
         if record.admit.key != self.key {
             Arc::make_mut(&mut Arc::make_mut(&mut record).admit).key = self.key;
+        }
+        if self.status.is_none() {
+            return record;
+        }
+        let changed = Arc::make_mut(&mut record);
+        // A replica that lags behind its leader may still have a slot whose release was reported.
+        changed.slots.retain(|slot| self.slots.contains(slot));
+        if let (Some(caller), Some(ivr)) = (self.queued(), &mut changed.ivr)
+            && record::QueueId::of(ivr) == caller.queue
+            && let Some(place) = &mut ivr.queue
+        {
+            place.since = caller.since;
         }
         record
     }
@@ -86,6 +110,10 @@ impl CallSummary {
         (cdr.direction, cdr.trunk) = (self.direction, self.billed_on().cloned());
         cdr.answered_at = self.answered_at.map(|at| at.max(self.started_at));
         cdr.ended_at = cdr.answered_at.unwrap_or(self.started_at);
+        if let Some(status) = &self.status {
+            cdr.queues = status.visits.clone();
+            cdr.queues.end(QueueOutcome::Ended, cdr.ended_at);
+        }
         if let Party::Gateway { name } = callee {
             cdr.gateway.get_or_insert(name);
         }
@@ -132,14 +160,24 @@ impl Admitted {
             answered_at: None,
             slots: record::slots_for(&admit.plan, 0),
             ports: admit.ports.clone(),
+            status: None,
         };
         Some(Admitted { summary: Arc::new(summary), windows: admit.plan.windows.clone(), proof: admit.proof })
     }
 
     /// The tokens that it takes.
-    pub(crate) fn tokens(&self) -> BTreeMap<Scope, u32> {
-        tokens_for(&self.summary.slots, self.windows.iter().chain(self.summary.billed_on()))
+    pub(crate) fn tokens(&self, is_free: bool) -> BTreeMap<Scope, u32> {
+        let summary = &self.summary;
+        if is_free {
+            return free_tokens(&summary.caller);
+        }
+        tokens_for(&summary.slots, self.windows.iter().chain(summary.billed_on()))
     }
+}
+
+/// The token of a free call. No limit needs it, but the main group takes a shard without loans and calls for empty.
+pub(crate) fn free_tokens(caller: &Party) -> BTreeMap<Scope, u32> {
+    BTreeMap::from([(caller.scope(), 1)])
 }
 
 /// The tokens that a call takes: one for each slot, and one of each further trunk that counts it or pays for it.

@@ -64,7 +64,7 @@ impl Takeover {
     /// The record of a call that only a shard stores.
     pub(super) fn record(&self, state: &State, call: CallId) -> Option<Arc<CallRecord>> {
         let record = self.records.get(&call).filter(|_| self.is_complete())?;
-        Some(state.summary(call)?.keyed(record.clone()))
+        Some(state.summary(call)?.reconcile(record.clone()))
     }
 
     /// The records of all such calls.

@@ -239,6 +239,11 @@ impl State {
         {
             callee.tenant = Some(tenant.name().clone());
         }
+        if !cdr.queues.is_empty() {
+            let id = cdr.id;
+            Arc::make_mut(&mut cdr).queues.set_tenants(|trunk| owners.of_trunk(id, trunk));
+        }
+        self.queue_history.count(&cdr, self.time);
         Bookkeeper::of(self).note_untaken(&cdr);
         if self.version().has_ratings()
             && let Some(call) = crate::UnpricedCall::of(&cdr)

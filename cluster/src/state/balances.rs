@@ -345,14 +345,26 @@ impl Balances {
         tenant.map_or(LimitedBy::Credit, |it| self.room(it).1)
     }
 
-    /// Calls whose money ends within `ahead_ms`: whether more can be set aside, and what is left in milliseconds.
+    /// Whether money is reserved for any call.
+    pub(super) fn has_reservations(&self) -> bool {
+        !self.reserves.is_empty()
+    }
+
+    /// The reservations of these calls and of their forwarded legs.
+    fn of_calls<'a>(&'a self, calls: &'a [CallId]) -> impl Iterator<Item = (&'a CallId, &'a Reserve)> {
+        let legs = calls.iter().flat_map(|call| [*call, call.forwarded()]);
+        legs.filter_map(|leg| self.reserves.get_key_value(&leg))
+    }
+
+    /// Those of these calls whose money ends within `ahead_ms`: whether more can be set aside, and what is left in milliseconds.
     pub(super) fn ending(
         &self,
+        calls: &[CallId],
         now: ClusterTime,
         ahead_ms: u64,
         terms: Terms<'_>,
     ) -> Vec<(CallId, bool, u64)> {
-        let ending = self.reserves.iter().filter_map(|(id, reserve)| {
+        let ending = self.of_calls(calls).filter_map(|(id, reserve)| {
             let left_ms = reserve.ends()?.0.saturating_sub(now.0);
             let (possible, _) = (left_ms <= ahead_ms).then(|| self.possible(*id, reserve, now, terms))??;
             Some((*id, possible.seconds > reserve.covered.seconds, left_ms))
@@ -360,9 +372,9 @@ impl Balances {
         ending.collect()
     }
 
-    /// The end of each running reservation.
-    pub(super) fn ends(&self) -> impl Iterator<Item = (CallId, ClusterTime)> + '_ {
-        self.reserves.iter().filter_map(|(id, reserve)| Some((*id, reserve.ends()?)))
+    /// The end of each running reservation of these calls.
+    pub(super) fn ends(&self, calls: &[CallId]) -> Vec<(CallId, ClusterTime)> {
+        self.of_calls(calls).filter_map(|(id, reserve)| Some((*id, reserve.ends()?))).collect()
     }
 
     /// Charges the cost in a call's CDR. Beyond the call's reservation only available money is charged, and the CDR

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use machine::WallTime;
 use record::{CallId, CallRecord};
-use trunk::{Name, SmolStr};
+use trunk::{Name, Slot, SmolStr};
 
 use super::{LiveCall, LiveCallCounts, LiveCalls, digest};
-use crate::shard::CallSummary;
+use crate::shard::{CallStatus, CallSummary};
 
-/// The records of the main group's calls and the outlines of the shards' calls. Their census and digest follow each change.
+/// The records of the main group's calls and the summaries of the shards' calls. Their census and digest follow each change.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Calls {
     records: OrdMap<CallId, Arc<CallRecord>>,
@@ -73,9 +73,9 @@ impl Calls {
         let record = self.records.get_mut(&id)?;
         let before = digest::of_call(record);
         let (home, was_answered) = (record.home, LiveCall::Full(record).answered_at().is_some());
-        self.queues.remove(record);
+        self.queues.remove(LiveCall::Full(record));
         change(Arc::make_mut(record));
-        self.queues.add(record);
+        self.queues.add(LiveCall::Full(record));
         self.call_counts.update(LiveCall::Full(record), home, was_answered);
         self.digest = self.digest.wrapping_sub(before).wrapping_add(digest::of_call(record));
         Some(record)
@@ -92,7 +92,23 @@ impl Calls {
         Some(summary)
     }
 
-    /// Records that a shard's call was answered, and returns its outline.
+    /// Sets the slots and the status of a shard's call, and returns its summary.
+    pub(super) fn update_summary(
+        &mut self,
+        id: CallId,
+        slots: Vec<Slot>,
+        status: CallStatus,
+    ) -> Option<&Arc<CallSummary>> {
+        let summary = self.summaries.get_mut(&id)?;
+        self.queues.remove(LiveCall::Summary(summary));
+        let changed = Arc::make_mut(summary);
+        changed.slots = slots;
+        changed.status = Some(Box::new(status));
+        self.queues.add(LiveCall::Summary(summary));
+        Some(summary)
+    }
+
+    /// Records that a shard's call was answered, and returns its summary.
     pub(super) fn answer_summary(&mut self, id: CallId, at: WallTime) -> Option<&Arc<CallSummary>> {
         let summary = self.summaries.get_mut(&id)?;
         let was_answered = Arc::make_mut(summary).answered_at.replace(at).is_some();
@@ -117,9 +133,7 @@ impl Calls {
 
     fn count(&mut self, call: LiveCall<'_>) {
         self.call_counts.add(call);
-        if let LiveCall::Full(record) = call {
-            self.queues.add(record);
-        }
+        self.queues.add(call);
         if let Some(key) = caller_and_callee(call) {
             *self.callers.entry(key).or_default() += 1;
         }
@@ -127,9 +141,7 @@ impl Calls {
 
     fn uncount(&mut self, call: LiveCall<'_>) {
         self.call_counts.remove(call);
-        if let LiveCall::Full(record) = call {
-            self.queues.remove(record);
-        }
+        self.queues.remove(call);
         let Some(key) = caller_and_callee(call) else { return };
         debug_assert!(self.callers.contains_key(&key), "the index has the caller of every live call");
         match self.callers.get_mut(&key) {
@@ -146,7 +158,7 @@ fn caller_and_callee(call: LiveCall<'_>) -> Option<(SmolStr, Name)> {
             let caller = Some(&record.admit.caller).filter(|it| !it.private && it.restricted_to.is_none())?;
             (&caller.number, &record.attempts.first()?.party)
         }
-        // An outline has From as it was received, and only a gateway is trusted with that.
+        // A summary has From as it was received, and only a gateway is trusted with that.
         LiveCall::Summary(summary) => {
             summary.caller.trunk().is_none().then_some((&summary.from, &summary.callee))?
         }

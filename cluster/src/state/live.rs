@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use machine::WallTime;
-use record::{CallId, CallRecord, HomeId, Phase};
+use record::{CallId, CallRecord, HomeId, Phase, QueueVisits};
 use trunk::{Direction, Name, Party, Slot};
 
-use crate::shard::CallSummary;
+use crate::shard::{CallSummary, QueuedCaller};
 
 /// All live calls at one moment. It shares its trees with the state, so iterating over it blocks nothing.
 #[derive(Clone, Debug)]
@@ -170,6 +170,31 @@ impl<'a> LiveCall<'a> {
                 Phase::Ringing { .. } => None,
             },
             LiveCall::Summary(it) => it.answered_at,
+        }
+    }
+
+    /// Its visits to queues, if they are known.
+    pub fn queue_visits(self) -> Option<&'a QueueVisits> {
+        match self {
+            LiveCall::Full(record) => Some(&record.queues),
+            LiveCall::Summary(summary) => Some(&summary.status.as_ref()?.visits),
+        }
+    }
+
+    /// Its place in a queue.
+    pub fn queued(self) -> Option<QueuedCaller> {
+        match self {
+            LiveCall::Full(record) => QueuedCaller::of(record),
+            LiveCall::Summary(summary) => summary.queued().cloned(),
+        }
+    }
+
+    /// The trunk whose flow has answered the caller, until a callee answers.
+    pub fn flow_owner(self) -> Option<&'a Name> {
+        match self {
+            LiveCall::Full(record) if record.is_in_flow() => Some(&record.ivr.as_ref()?.owner),
+            LiveCall::Summary(summary) if summary.status.as_ref()?.is_in_flow => summary.callee.trunk(),
+            _ => None,
         }
     }
 

@@ -33,6 +33,7 @@ mod placed_channel;
 mod placement;
 mod prompts;
 mod quality;
+mod queue_history;
 mod queues;
 mod rights;
 mod roster;
@@ -61,7 +62,7 @@ use trunk::{Name, Resources, Scope, Side};
 use crate::access::{Deed, NotedDeed, Principal, Right, Token};
 use crate::balance::Balance;
 use crate::certificate::SharedCertificate;
-use crate::shard::CallSummary;
+use crate::shard::{CallSummary, Decision, QueuedCaller};
 use crate::sink::SinkProgress;
 
 pub use backup::Restore;
@@ -77,8 +78,9 @@ pub(crate) use nonce_uses::NonceUses;
 pub use owners::Owners;
 pub(crate) use prompts::Piece;
 pub use prompts::{Prompt, PromptKey, Prompts};
+pub use queue_history::{QueueFigures, QueueHistory, QueueInterval};
 pub use shards::{Shard, Shards};
-pub(crate) use shards::{first_tokens, is_orphan, is_revoking, may_admit, overdue};
+pub(crate) use shards::{first_tokens, is_free, is_orphan, is_revoking, may_admit, overdue};
 pub use snapshot::SnapshotError;
 pub(crate) use stage::Item;
 pub use stage::{Activation, StageOrder};
@@ -109,6 +111,7 @@ pub struct State {
     enrolments: enrolments::OutboundRegistrations,
     health: health::Healths,
     qualities: quality::Qualities,
+    queue_history: QueueHistory,
     sinks: sinks::Sinks,
     balances: balances::Balances,
     pins: pins::Pins,
@@ -136,8 +139,10 @@ pub struct State {
 pub enum Delta {
     /// A call was admitted or changed.
     Call(Arc<CallRecord>),
-    /// A call of a shard was admitted or answered.
+    /// A call of a shard was admitted or answered, or has another status.
     Summary(Arc<CallSummary>),
+    /// A shard's request was decided.
+    Decided(Decision),
     /// A call has come from a shard, since its home has changed hands.
     HandedOver(Arc<CallRecord>),
     /// Something about shards that some node waits for: one is new or gone, has an order, or has answered one.
@@ -361,14 +366,20 @@ impl State {
         self.calls.queues().turns(free)
     }
 
-    /// The records of all callers in queues, the longest wait first.
-    pub fn queued(&self) -> Vec<Arc<CallRecord>> {
-        self.calls
-            .queues()
-            .callers()
-            .iter()
-            .filter_map(|call| self.calls.records().get(call).cloned())
-            .collect()
+    /// Whether the next free channel of a limit goes to a caller in a queue.
+    pub fn is_awaited(&self, scope: &Scope) -> bool {
+        self.calls.queues().is_awaited(scope)
+    }
+
+    /// All callers in queues, the longest wait first.
+    pub fn queued(&self) -> Vec<(CallId, QueuedCaller)> {
+        let callers = self.calls.queues().callers().into_iter();
+        callers.filter_map(|id| Some((id, self.live_call(id)?.queued()?))).collect()
+    }
+
+    /// The figures of the queues.
+    pub fn queue_history(&self) -> &QueueHistory {
+        &self.queue_history
     }
 
     /// Whether this exact INVITE was already admitted or refused.
@@ -451,16 +462,21 @@ impl State {
         self.balances.get(tenant)
     }
 
-    /// Calls that are paid for less than `ahead_ms` more: whether money can be set aside for longer, and the milliseconds that
-    /// are left.
-    pub fn paid_until(&self, now: ClusterTime, ahead_ms: u64) -> Vec<(CallId, bool, u64)> {
+    /// Whether money is reserved for any call.
+    pub fn has_reservations(&self) -> bool {
+        self.balances.has_reservations()
+    }
+
+    /// The legs of these calls that are paid for less than `ahead_ms` more: whether money can be set aside for longer, and the
+    /// milliseconds that are left.
+    pub fn paid_until(&self, calls: &[CallId], now: ClusterTime, ahead_ms: u64) -> Vec<(CallId, bool, u64)> {
         let terms = balances::Terms {
             resources: &self.resources,
             calls: &self.calls,
             pins: &self.pins,
             version: self.version(),
         };
-        self.balances.ending(now, ahead_ms, terms)
+        self.balances.ending(calls, now, ahead_ms, terms)
     }
 
     /// The deleted trunks and gateways that a live call still has legs to.
@@ -468,9 +484,9 @@ impl State {
         self.deleted_parties.of(call)
     }
 
-    /// The time up to which money is set aside, for each answered call that needs it.
-    pub fn paid_ends(&self) -> impl Iterator<Item = (CallId, ClusterTime)> + '_ {
-        self.balances.ends()
+    /// The time up to which money is set aside, for each answered leg of these calls that needs it.
+    pub fn paid_ends(&self, calls: &[CallId]) -> Vec<(CallId, ClusterTime)> {
+        self.balances.ends(calls)
     }
 
     /// Which limit leaves the least money for a call that has a reservation.

@@ -5,14 +5,13 @@ use std::ops::Bound;
 use imbl::OrdMap;
 use machine::ClusterTime;
 use machine::museum::planted;
-use record::{CallId, CallRecord, IvrState};
-use trunk::{Name, Resources, Scope};
+use record::{CallId, Limited, LimitedBy, QueueId};
+use trunk::{Resources, Scope};
+
+use super::LiveCall;
 
 /// A caller's rank: when it joined, then its id.
-type Rank = (ClusterTime, CallId);
-
-/// A queue: its trunk, flow and step.
-type QueueId = (Name, Name, u16);
+pub(super) type Rank = (ClusterTime, CallId);
 
 /// All queues.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,57 +23,56 @@ pub(super) struct Queues {
 }
 
 impl Queues {
-    pub(super) fn add(&mut self, record: &CallRecord) {
-        let (Some(ivr), Some(place)) = (&record.ivr, record.queue()) else { return };
-        *self.lengths.entry(queue_of(ivr)).or_default() += 1;
-        for scope in &place.scopes {
-            self.by_scope
-                .entry(scope.clone())
-                .or_default()
-                .insert((place.since, record.id), record.has_target_slots());
+    pub(super) fn add(&mut self, call: LiveCall<'_>) {
+        let Some(caller) = call.queued() else { return };
+        *self.lengths.entry(caller.queue).or_default() += 1;
+        for scope in caller.scopes {
+            self.by_scope.entry(scope).or_default().insert((caller.since, call.id()), caller.has_channel);
         }
     }
 
-    pub(super) fn remove(&mut self, record: &CallRecord) {
-        let (Some(ivr), Some(place)) = (&record.ivr, record.queue()) else { return };
-        debug_assert!(self.lengths.contains_key(&queue_of(ivr)), "a queue counts each of its callers");
-        if let Some(length @ 2..) = self.lengths.remove(&queue_of(ivr)) {
-            self.lengths.insert(queue_of(ivr), length - 1);
+    pub(super) fn remove(&mut self, call: LiveCall<'_>) {
+        let Some(caller) = call.queued() else { return };
+        debug_assert!(self.lengths.contains_key(&caller.queue), "a queue counts each of its callers");
+        if let Some(length @ 2..) = self.lengths.remove(&caller.queue) {
+            self.lengths.insert(caller.queue, length - 1);
         }
-        for scope in &place.scopes {
-            if self.by_scope.get_mut(scope).is_some_and(|callers| {
-                callers.remove(&(place.since, record.id)).is_some() && callers.is_empty()
-            }) {
+        for scope in &caller.scopes {
+            let Some(callers) = self.by_scope.get_mut(scope) else { continue };
+            callers.remove(&(caller.since, call.id()));
+            if callers.is_empty() {
                 self.by_scope.remove(scope);
             }
         }
     }
 
-    /// The `max_length` of the queue that a call joins with the state `next`, if that queue is full.
-    pub(super) fn refuses(&self, record: &CallRecord, next: &IvrState, resources: &Resources) -> Option<u32> {
-        let queue = queue_of(next);
-        let has_place = record.ivr.as_ref().is_some_and(|ivr| ivr.queue.is_some() && queue_of(ivr) == queue);
-        if next.queue.is_none() || has_place {
-            return None;
-        }
-        let max_length = resources.flows.get(&next.flow)?.max_length(usize::from(next.step))?;
-        (*self.lengths.get(&queue)? >= max_length).then_some(max_length)
+    /// The refusal of a further caller, if a queue has its `max_length`.
+    pub(super) fn refuses(&self, queue: &QueueId, resources: &Resources) -> Option<Limited> {
+        let length = *self.lengths.get(queue)?;
+        let max_length = resources.flows.get(&queue.flow)?.max_length(usize::from(queue.step))?;
+        (length >= max_length).then(|| Limited {
+            kind: LimitedBy::Concurrent,
+            scope: queue.flow.clone(),
+            limit: max_length,
+            egress: true,
+            retry_after_s: 0,
+        })
     }
 
-    /// The number of channels of a limit that are kept for callers before this call, up to `most`.
-    pub(super) fn ahead(
-        &self,
-        scope: &Scope,
-        record: Option<&CallRecord>,
-        most: impl FnOnce() -> usize,
-    ) -> u32 {
+    /// The number of channels of a limit that are kept for the callers before a rank, or for all. It is at most the limit.
+    pub(super) fn ahead(&self, scope: &Scope, rank: Option<Rank>, resources: &Resources) -> u32 {
         if planted("queue-in-any-order") {
             return 0;
         }
         let Some(callers) = self.by_scope.get(scope) else { return 0 };
-        let rank = record.and_then(|it| Some((it.queue()?.since, it.id)));
+        let limit = resources.concurrent(scope).unwrap_or(0) as usize;
         let before = callers.range((Bound::Unbounded, rank.map_or(Bound::Unbounded, Bound::Excluded)));
-        before.filter(|(_, rings)| !**rings).take(most()).count() as u32
+        before.filter(|(_, rings)| !**rings).take(limit).count() as u32
+    }
+
+    /// Whether a caller waits for a channel of a limit.
+    pub(super) fn is_awaited(&self, scope: &Scope) -> bool {
+        self.by_scope.get(scope).is_some_and(|callers| callers.values().rev().any(|rings| !rings))
     }
 
     /// The callers whose turn has come. `free` gives the free channels of a limit; without a limit, one caller is served at a time.
@@ -103,8 +101,4 @@ impl Queues {
             self.by_scope.values().flat_map(OrdMap::keys).collect();
         ranks.into_iter().map(|(_, call)| *call).collect()
     }
-}
-
-fn queue_of(ivr: &IvrState) -> QueueId {
-    (ivr.owner.clone(), ivr.flow.clone(), ivr.step)
 }

@@ -19,7 +19,7 @@ use super::{
 use crate::command::NodePlacement;
 use crate::registration::{Binding, Device};
 use crate::sections;
-use crate::shard::CallSummary;
+use crate::shard::{CallStatus, CallSummary};
 use crate::v2::{self, Frozen};
 
 /// Why a snapshot can't be read.
@@ -111,6 +111,9 @@ enum Section {
     FormerOwners(CallId, super::owners::Former),
     /// After `Access`.
     Audit(Box<audit::AuditSection>),
+    QueueInterval(super::QueueInterval, Box<super::queue_history::Row>),
+    /// In place of `CallSummary`.
+    CallSummaryWithStatus(Box<CallSummary>, Box<CallStatus>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -180,6 +183,7 @@ impl State {
             .chain(ways.map(Section::RegistrationRoutes))
             .chain(health.map(Box::new).map(Section::Health))
             .chain(self.qualities.into_rows().map(|(gateway, it)| Section::Quality(gateway, it)))
+            .chain(self.queue_history.into_rows().map(|(key, row)| Section::QueueInterval(key, row.into())))
             .chain(balances.map(Box::new).map(Section::Balances))
             .chain(spent.map(|(tenant, it)| Section::Spent(tenant, it)))
             .chain(self.pins.into_rows().map(|(call, pins)| Section::Pins(call, pins)))
@@ -207,7 +211,7 @@ impl State {
             .chain(
                 self.calls.records().clone().into_iter().flat_map(move |(_, it)| call_sections(it, is_old)),
             )
-            .chain(self.calls.summaries().clone().into_iter().map(|(_, it)| Section::CallSummary(it)))
+            .chain(self.calls.summaries().clone().into_iter().map(|(_, summary)| summary_section(summary)))
             .chain(cdrs)
             .chain(finished)
             .chain(stage)
@@ -274,6 +278,7 @@ impl State {
                 Section::RegistrationRoutes(ways) => state.enrolments.lead(ways).ok_or(damaged)?,
                 Section::Health(health) => state.health = *health,
                 Section::Quality(gateway, it) => state.qualities.restore(&gateway, &it),
+                Section::QueueInterval(interval, row) => state.queue_history.put(interval, *row),
                 Section::Balances(balances) => state.balances = *balances,
                 Section::Billing(part) => state.billing.take(part),
                 Section::Spent(tenant, spent) => state.balances.spending_mut().put(tenant, spent),
@@ -311,6 +316,10 @@ impl State {
                 Section::Prompt(piece) => state.prompts.put(&piece),
                 Section::Shards(shards) => state.shards = *shards,
                 Section::CallSummary(summary) => state.take_summary(summary).ok_or(damaged)?,
+                Section::CallSummaryWithStatus(mut summary, status) => {
+                    summary.status = Some(status);
+                    state.take_summary(summary.into()).ok_or(damaged)?;
+                }
                 Section::End => return label.take().map(ControlFlow::Break).ok_or(damaged),
             }
             if has_memory() { Ok(ControlFlow::Continue(())) } else { Err(SnapshotError::Memory) }
@@ -423,6 +432,13 @@ fn call_sections(record: Arc<CallRecord>, is_old: bool) -> impl Iterator<Item = 
         Some([Some(Section::OldCall(Box::new(v2::CallRecord::of(&record)?))), marks, ivr])
     };
     is_old.then(old).flatten().unwrap_or([Some(Section::Call(record)), None, None]).into_iter().flatten()
+}
+
+fn summary_section(summary: Arc<CallSummary>) -> Section {
+    match summary.status.clone() {
+        Some(status) => Section::CallSummaryWithStatus(Box::new(Arc::unwrap_or_clone(summary)), status),
+        None => Section::CallSummary(summary),
+    }
 }
 
 fn cdr_sections(number: u64, cdr: &Arc<Cdr>, is_old: bool) -> impl Iterator<Item = Section> + use<> {

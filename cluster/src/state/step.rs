@@ -5,7 +5,7 @@ use std::sync::Arc;
 use machine::museum::planted;
 use record::{
     Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, End, Epoch, HomeId, IvrState, Limited,
-    LimitedBy, NodeId, Phase, Refuse,
+    LimitedBy, NodeId, Phase, QueueId, Refuse,
 };
 use trunk::{Direction, Forwarded, Name, Rated, Rating, Scope, Side, Slot, Target};
 
@@ -57,7 +57,7 @@ impl Step<'_> {
             CallCommand::Refuse(refuse) => refuse.proof.is_some_and(|proof| self.escrow().free_nonce(&proof)),
             CallCommand::Change(Change::Attempt(attempt)) => self.recalls_for(attempt) == Some(true),
             CallCommand::Change(Change::Proof(proof)) => self.escrow().free_nonce(proof),
-            CallCommand::Admit(_) | CallCommand::Change(_) => false,
+            CallCommand::Admit(_) | CallCommand::Change(_) | CallCommand::InShard(_) => false,
         }
     }
 
@@ -94,8 +94,8 @@ impl Step<'_> {
 
     /// The channels of a scope that are kept for the callers in queues before this call.
     fn kept(&self, scope: &Scope, record: Option<&CallRecord>) -> u32 {
-        let limit = || self.state.resources.concurrent(scope).unwrap_or(0) as usize;
-        self.state.calls.queues().ahead(scope, record, limit)
+        let rank = record.and_then(|record| Some((record.queue()?.since, record.id)));
+        self.state.calls.queues().ahead(scope, rank, &self.state.resources)
     }
 
     /// Decides it.
@@ -111,6 +111,7 @@ impl Step<'_> {
             CallCommand::Admit(admit) => self.admit(epoch, admit),
             CallCommand::Refuse(refuse) => self.refuse(refuse),
             CallCommand::Change(change) => self.change(change),
+            CallCommand::InShard(_) => record::Outcome::Stale,
         }
     }
 
@@ -421,18 +422,19 @@ impl Step<'_> {
 
     /// Records a call's step in a flow. Joining a full queue is refused.
     fn change_ivr(&mut self, record: &CallRecord, ivr: &IvrState, change: &Change) -> record::Outcome {
-        let full = self.state.calls.queues().refuses(record, ivr, &self.state.resources);
-        if let Some(limit) = full
+        let queue = QueueId::of(ivr);
+        let has_place =
+            record.ivr.as_ref().is_some_and(|before| before.queue.is_some() && QueueId::of(before) == queue);
+        if ivr.queue.is_some()
+            && !has_place
             && self.state.version().limits_queues()
+            && let Some(limited) = self.state.calls.queues().refuses(&queue, &self.state.resources)
         {
-            let scope = ivr.flow.clone();
-            return record::Outcome::Limited(Limited {
-                kind: LimitedBy::Concurrent,
-                scope,
-                limit,
-                egress: true,
-                retry_after_s: 0,
-            });
+            if ivr.queued_at.is_some() {
+                let noted = self.state.calls.update(self.call, |record| record.queues.note_full_queue(ivr));
+                self.deltas.extend(noted.cloned().map(Delta::Call));
+            }
+            return record::Outcome::Limited(limited);
         }
         self.state.slots.release(self.call, &record.slots_released_in(ivr));
         self.update(change, None);
@@ -581,7 +583,7 @@ fn rated<'a>(admit: &'a Admit, by: &'a Forwarded) -> Rated<'a> {
     }
 }
 
-fn slot_limited(slot: &Slot, limit: u32) -> Limited {
+pub(super) fn slot_limited(slot: &Slot, limit: u32) -> Limited {
     Limited {
         kind: if matches!(slot.scope, Scope::PaidLegs(_)) {
             LimitedBy::PaidLegs

@@ -148,7 +148,9 @@ gates! {
         /// Whether months can be closed, and backups have usage and the progress of sinks.
         closes_months,
         /// Whether a cluster without CDRs continues the numbers of the CDR files that a node has.
-        adopts_records
+        adopts_records,
+        /// Whether a shard keeps calls that wait in a queue, call agents or are recorded.
+        shards_keep_flows
     }
 }
 

@@ -103,7 +103,7 @@ frozen! { Rehome = record::Rehome { local: SocketAddr, ports: Option<Ports> } }
 
 frozen! { IvrState = record::IvrState {
     flow: Name, owner: Name, step: u16, typed: String, tries: u8, flows: u8, connecting: bool, since: ClusterTime
-} + queue, without_flow, offer }
+} + queue, without_flow, offer, queued_at }
 
 frozen! { End = record::End {
     status: u16, reason: String, by: HangupBy, at: WallTime, ingress_quality: Option<LegQuality>,
@@ -114,7 +114,7 @@ frozen! { CallRecord = record::CallRecord {
     id: CallId, home: HomeId, epoch: Epoch, admit: Arc<Admit>, attempts: Vec<Tried>, attempt: u16,
     session_expires: Option<u32>, challenge: Option<Box<Challenged>>, slots: Vec<Slot>, ringing_at: Option<WallTime>,
     phase: Phase, moments: Moments, marks: Apart<Vec<Mark>>, ivr: Apart<Option<Box<record::IvrState>>>
-} + transfers, replaced_call_id, services, reinvite, events, order }
+} + transfers, replaced_call_id, services, reinvite, events, order, queues }
 
 frozen! { Tried = record::Tried {
     target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>
@@ -131,7 +131,7 @@ frozen! { Cdr = record::Cdr {
     reason: String, hangup_by: HangupBy, gateway: Option<Name>, attempts: Vec<CdrAttempt>, redirect: Option<Box<CdrRedirect>>,
     codec_a: Option<String>, codec_b: Option<String>, ingress_quality: Option<LegQuality>, egress_quality: Option<LegQuality>,
     events: Vec<String>, price: Apart<Option<Box<trunk::Price>>>
-} + callee, cost, later_tenant, owners }
+} + callee, cost, later_tenant, owners, queues }
 
 frozen! { CdrAttempt = record::CdrAttempt { target: String, status: Option<u16>, started_at: WallTime, ended_at: Option<WallTime> }
 + gateway, ringing_at, forwarded_by }

@@ -124,7 +124,7 @@ impl House {
 
     /// The upkeep that nodes perform for their calls four times a second.
     fn tend(&mut self) {
-        let ending = self.crew.state.paid_until(self.crew.state.time(), 30_000);
+        let ending = self.crew.state.paid_until(&live_ids(&self.crew.state), self.crew.state.time(), 30_000);
         let renewed = ending.iter().filter(|(_, has_more, _)| *has_more).map(|(id, ..)| *id).collect();
         self.say(Command::Balance(Box::new(BalanceOrder::Renew(renewed))));
         let over = ending.into_iter().filter(|(_, has_more, left_ms)| !has_more && *left_ms <= 500);
@@ -154,6 +154,10 @@ fn refused(kind: LimitedBy, scope: &str) -> Call {
 
 fn figures(balance: &str, reserved: &str) -> (String, String) {
     (balance.to_owned(), reserved.to_owned())
+}
+
+fn live_ids(state: &cluster::State) -> Vec<record::CallId> {
+    state.live().iter().map(cluster::LiveCall::id).collect()
 }
 
 #[test]
@@ -285,7 +289,7 @@ fn snapshots_and_backups_keep_balances() {
     let bytes: Vec<u8> = state.clone().into_snapshot(Vec::new()).flatten().collect();
     let (_, copy) = State::from_snapshot(&bytes).unwrap();
     assert_eq!(copy.balance(&name("house")), state.balance(&name("house")));
-    assert_eq!(copy.paid_until(copy.time(), 60_000).len(), 1);
+    assert_eq!(copy.paid_until(&live_ids(&copy), copy.time(), 60_000).len(), 1);
     assert_eq!((copy.digest(), copy.full_digest()), (state.digest(), state.full_digest()));
     assert!(copy.is_consistent());
 

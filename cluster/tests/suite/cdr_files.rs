@@ -362,7 +362,7 @@ fn a_line_has_the_contracts_fields_in_its_order() {
         packets_lost events warnings tariff amount currency billing_number packets_a packets_b \
         billed_s destination cost cost_currency cost_tariff cost_billed_s routing_number \
         callee_tenant callee_trunk callee_caller_id canonical_number \
-        loss_percent_a loss_percent_b jitter_ms_a jitter_ms_b bad_audio tenant_id owners";
+        loss_percent_a loss_percent_b jitter_ms_a jitter_ms_b bad_audio tenant_id owners queues";
     assert_eq!(fields, contract.split_whitespace().collect::<Vec<_>>());
     assert_eq!(line["answered_at"], "2027-01-15T08:00:01.000Z");
     assert_eq!(

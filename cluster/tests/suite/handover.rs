@@ -11,15 +11,19 @@ use crate::support::{Bench, admit, confirm, end, gateway, name, trunk};
 const SHARD: ShardId = ShardId(1);
 
 /// A node with a shard. Its first call, number 1, is the main group's, and has brought about a loan.
-struct Pair {
-    main: Bench,
-    shard: ShardState,
+pub struct Pair {
+    pub main: Bench,
+    pub shard: ShardState,
     seq: u64,
 }
 
 impl Pair {
     fn new() -> Pair {
-        let mut pair = Pair { main: Bench::new(), shard: ShardState::default(), seq: 0 };
+        Pair::of(Bench::new())
+    }
+
+    pub fn of(main: Bench) -> Pair {
+        let mut pair = Pair { main, shard: ShardState::default(), seq: 0 };
         pair.main.put(vec![trunk("t", |_| ()), gateway("g", None)]);
         pair.tell(ShardCommand::Wish(3));
         pair.tell(ShardCommand::Found { replicas: vec![NodeId(1)], users: vec![NodeId(1)] });
@@ -28,7 +32,7 @@ impl Pair {
         pair
     }
 
-    fn tell(&mut self, command: ShardCommand) {
+    pub fn tell(&mut self, command: ShardCommand) {
         self.main.apply(vec![Command::Shard(Box::new(command))]);
     }
 
@@ -44,7 +48,7 @@ impl Pair {
     }
 
     /// The shard applies a command of a call.
-    fn call(&mut self, number: u64, command: CallCommand) -> Outcome {
+    pub fn call(&mut self, number: u64, command: CallCommand) -> Outcome {
         self.apply(Command::Call {
             call: self.main.id(number),
             home: self.main.home,
@@ -58,7 +62,7 @@ impl Pair {
     }
 
     /// Forwards events to the main group, and directives back.
-    fn carry(&mut self) {
+    pub fn carry(&mut self) {
         self.tell(ShardCommand::Events(SHARD, self.shard.events(0)));
         self.order();
         assert!(self.main.state.is_consistent());

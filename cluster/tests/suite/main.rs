@@ -25,6 +25,7 @@ mod net;
 mod numbered;
 mod older_values;
 mod owners;
+mod queues;
 mod quic;
 mod rating;
 mod registrations;

@@ -20,6 +20,7 @@ impl Parts {
         self.site.metrics.write(&mut out);
         lock(&self.site.metrics.tally).traffic.write(&mut out, &self.site.cluster.resources());
         lock(&self.site.metrics.tally).attempts.write(&mut out, &self.site.cluster.resources());
+        lock(&self.site.metrics.tally).queues.write(&mut out, &self.site.cluster.resources());
         gauge(&mut out, "timers", "deadlines of calls", self.calls.timers() as u64);
         self.calls.write(&mut out);
         let (free, size) = self.homes.free_ports(self.site.now());

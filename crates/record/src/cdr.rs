@@ -9,7 +9,10 @@ use crate::callee::CdrCallee;
 use crate::id::{CallId, NodeId};
 use crate::live::{CallRecord, Phase, Tried};
 use crate::owners::CdrOwners;
-use crate::{Admit, CdrEvent, End, Facts, HangupBy, LegQuality, Limited, Refuse, Side, limit};
+use crate::{
+    Admit, CdrEvent, End, Facts, HangupBy, LegQuality, Limited, QueueOutcome, QueueVisits, Refuse, Side,
+    limit,
+};
 
 /// One attempt of a call.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -144,12 +147,15 @@ pub struct Cdr {
     /// The trunk that was called, if another trunk called it.
     #[serde(index = 70, skip_serializing_if = "Option::is_none")]
     pub callee: Option<Box<CdrCallee>>,
-    /// The id of `tenant`, unless that is the first of its name. Since version 16, as is the next.
+    /// The id of `tenant`, unless that is the first of its name. Since version 16, as are those that follow.
     #[serde(index = 71, skip_serializing_if = "Option::is_none")]
     pub later_tenant: Option<Box<TenantId>>,
     /// Whose its parts are, if trunks of several owners took part.
     #[serde(index = 72, skip_serializing_if = "Option::is_none")]
     pub owners: Option<Box<CdrOwners>>,
+    /// The caller's visits to queues.
+    #[serde(index = 73, skip_serializing_if = "QueueVisits::is_empty")]
+    pub queues: QueueVisits,
 }
 
 impl Cdr {
@@ -299,6 +305,9 @@ impl Cdr {
                 cdr.events.push(event.clone());
             }
         }
+        cdr.queues = record.queues.clone();
+        let outcome = if end.by == HangupBy::Caller { QueueOutcome::Abandoned } else { QueueOutcome::Ended };
+        cdr.queues.end(outcome, cdr.ended_at);
         let is_added = |side| record.transfers.as_ref().is_some_and(|it| it.added(side).is_some());
         if Side::BOTH.into_iter().any(is_added) {
             cdr.events.push(CdrEvent::Transferred.name().to_owned());
@@ -372,6 +381,7 @@ impl Cdr {
             },
             attempts,
             callee: None,
+            queues: QueueVisits::default(),
             ..cdr.clone()
         })
     }
@@ -440,6 +450,7 @@ impl Cdr {
             callee: None,
             later_tenant: None,
             owners: None,
+            queues: QueueVisits::default(),
             price: None,
             cost: None,
         }

@@ -63,7 +63,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// Whether only the main group can apply it: all nodes must see a caller in a queue, a recording, and the decision about an order.
+    /// Whether a shard may need the main group for it: all nodes must see a caller in a queue, and the decision about an order.
     pub fn concerns_all_nodes(&self) -> bool {
         match self {
             Change::Replace(_) | Change::Proof(_) | Change::Services(_) => true,
@@ -82,13 +82,37 @@ pub enum CallCommand {
     Refuse(Box<Refuse>),
     /// It changed.
     Change(Change),
+    /// A form that only a shard applies. No call proposes it: its node converts the others. Since version 16.
+    InShard(ShardCallCommand),
+}
+
+/// The commands by which a call stays in its shard although it waits in a queue, calls agents, or is recorded.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum ShardCallCommand {
+    /// Admit a call that costs nothing, with a token of its gateway in place of its trunk's.
+    AdmitFree(Arc<Admit>),
+    /// Apply this change, or ask the main group for the place or the slots that it needs.
+    Request(Change),
+    /// Apply a change as the main group has decided it: with the granted target of an attempt, or as refused by a limit.
+    Decided(Change, Result<u16, Box<Limited>>),
 }
 
 impl CallCommand {
+    /// The command as its call has proposed it.
+    pub fn into_plain(self) -> CallCommand {
+        match self {
+            CallCommand::InShard(ShardCallCommand::AdmitFree(admit)) => CallCommand::Admit(admit),
+            CallCommand::InShard(
+                ShardCallCommand::Request(change) | ShardCallCommand::Decided(change, _),
+            ) => CallCommand::Change(change),
+            plain => plain,
+        }
+    }
+
     /// Whether a message waits for the commit. Lazy commands join a later batch, at most 20 ms later.
     pub fn is_urgent(&self) -> bool {
         match self {
-            CallCommand::Admit(_) | CallCommand::Refuse(_) => true,
+            CallCommand::Admit(_) | CallCommand::Refuse(_) | CallCommand::InShard(_) => true,
             CallCommand::Change(change) => match change {
                 Change::Attempt(_) | Change::Cancel(_) | Change::Confirm(_) => true,
                 Change::Advance(..) | Change::Rehome(_) => true,

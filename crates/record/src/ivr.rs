@@ -1,6 +1,6 @@
 //! The stored position of a call in an IVR flow.
 
-use machine::ClusterTime;
+use machine::{ClusterTime, WallTime};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::Name;
 
@@ -42,6 +42,9 @@ pub struct IvrState {
     /// The SDP from which the targets' offers are written, if the caller has changed its session since. Since version 16.
     #[serde(index = 11, skip_serializing_if = "Option::is_none")]
     pub offer: Option<bytes::Bytes>,
+    /// When the caller last joined a queue. Since version 16.
+    #[serde(index = 12, skip_serializing_if = "Option::is_none")]
+    pub queued_at: Option<WallTime>,
 }
 
 impl IvrState {
@@ -60,6 +63,7 @@ impl IvrState {
             queue: None,
             without_flow: None,
             offer: None,
+            queued_at: None,
         }
     }
 }

@@ -25,6 +25,7 @@ pub mod limit;
 mod live;
 mod mark;
 mod owners;
+mod queue;
 pub mod reason;
 mod relay;
 mod services;
@@ -37,7 +38,7 @@ pub use crate::admission::{Admit, InviteKey, Refuse};
 pub use crate::attempt::{Attempt, AttemptEnd, Challenged, Progress};
 pub use crate::callee::CdrCallee;
 pub use crate::cdr::{Cdr, CdrAttempt, CdrRedirect};
-pub use crate::command::{CallCommand, Change, Limited, LimitedBy, Outcome};
+pub use crate::command::{CallCommand, Change, Limited, LimitedBy, Outcome, ShardCallCommand};
 pub use crate::end::{End, HangupBy, LegQuality};
 pub use crate::event::CdrEvent;
 pub use crate::facts::{Details, Facts, Identified};
@@ -50,6 +51,7 @@ pub use crate::leg::{LegState, Ports, Side};
 pub use crate::live::{CallRecord, Moments, Phase, Tried, slots_for, uncounted};
 pub use crate::mark::{Count, Mark};
 pub use crate::owners::{AdmittedOwners, CalledTenant, CdrOwners};
+pub use crate::queue::{QueueId, QueueOutcome, QueueTarget, QueueVisit, QueueVisits, WAIT_BOUNDS_MS};
 pub use crate::services::{
     DoneOrder, Listener, Playing, QueuePlace, RecordedFile, RecorderLeg, RecorderSession, ServiceRecord,
     recording_name,

@@ -17,7 +17,7 @@ use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
     Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, IvrState, LegState, Mark, PendingInvite,
-    Progress, Side, Update,
+    Progress, QueueOutcome, QueueVisits, Side, Update,
 };
 
 /// The phase of a call.
@@ -144,12 +144,15 @@ pub struct CallRecord {
     /// The re-INVITE that is being passed from one leg to the other.
     #[serde(index = 18, skip_serializing_if = "Option::is_none")]
     pub reinvite: Option<Box<PendingInvite>>,
-    /// Its events so far, but for those of its services. Since version 16, as is the next.
+    /// Its events so far, but for those of its services. Since version 16, as are those that follow.
     #[serde(index = 19, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<String>,
     /// An order of the API that has led to an attempt, until its decision is among the services.
     #[serde(index = 20, skip_serializing_if = "Option::is_none")]
     pub order: Option<u64>,
+    /// Its visits to queues.
+    #[serde(index = 21, skip_serializing_if = "QueueVisits::is_empty")]
+    pub queues: QueueVisits,
 }
 
 impl CallRecord {
@@ -182,6 +185,7 @@ impl CallRecord {
             reinvite: None,
             events: Vec::new(),
             order: None,
+            queues: QueueVisits::default(),
             admit,
         };
         record.start_attempt(target, record.admit.started_at);
@@ -298,6 +302,7 @@ impl CallRecord {
 
     /// A caller keeps its place for as long as it stays in one step.
     fn take_ivr(&mut self, ivr: &IvrState, at: ClusterTime) {
+        self.queues.follow(self.ivr.as_deref(), ivr, at);
         let before =
             self.ivr.as_ref().filter(|it| (&it.flow, it.flows, it.step) == (&ivr.flow, ivr.flows, ivr.step));
         let joined = before.and_then(|it| it.queue.as_ref()).map_or(at, |it| it.since);
@@ -432,13 +437,14 @@ impl CallRecord {
         }
         self.order = attempt.order.or(self.order);
         // No attempt follows: the CDR keeps this one's result, whatever response the caller gets.
-        let Some(target) = granted else { return };
+        let Some(target) = granted else { return self.queues.note_attempt(attempt.number, None) };
         self.moments.attempt = at;
         self.attempt = attempt.number;
         self.session_expires = attempt.session_expires;
         self.challenge.clone_from(&attempt.challenge);
         self.admit = attempt.admit(&self.admit);
         self.start_attempt(target, attempt.ended.at);
+        self.queues.note_attempt(attempt.number, self.admit.plan.targets.get(usize::from(target)));
         if let Phase::Ringing { early, .. } = &mut self.phase {
             early.clear();
         }
@@ -505,6 +511,7 @@ impl CallRecord {
         if let Some(last) = self.attempts.last_mut() {
             last.ended = Some(AttemptEnd { status: confirm.status, at: confirm.answered_at });
         }
+        self.queues.end(QueueOutcome::Answered, confirm.answered_at);
         let mut confirm = Box::new(confirm.clone());
         if let Phase::Ringing { early, .. } = &self.phase {
             // Numbers that were reserved while it rang stay reserved.

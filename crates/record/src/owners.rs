@@ -82,6 +82,11 @@ impl AdmittedOwners {
         })
     }
 
+    /// Whether all trunks of the call belong to its tenant.
+    pub fn is_single(&self) -> bool {
+        self.other_trunks.is_empty()
+    }
+
     /// The id of one of the call's tenants.
     pub fn tenant(&self, name: &Name) -> TenantId {
         let later = self.later_tenants.iter().find(|id| id.name() == name);

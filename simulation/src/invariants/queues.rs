@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use call::CallId;
-use cluster::State;
+use cluster::{LiveCall, State};
 use machine::ClusterTime;
 use trunk::{Name, Scope};
 
@@ -33,7 +33,7 @@ fn breach(before: &Callers, now: &Callers, free: usize) -> Option<String> {
     })
 }
 
-/// The callers of each limit, read from the records and not from the state's own index.
+/// The callers of each limit, read from the records and summaries and not from the state's own index.
 fn read(state: &State) -> BTreeMap<Scope, Callers> {
     let mut queues: BTreeMap<Scope, Callers> = BTreeMap::new();
     for record in state.calls() {
@@ -43,6 +43,15 @@ fn read(state: &State) -> BTreeMap<Scope, Callers> {
                 .entry(scope.clone())
                 .or_default()
                 .insert((record.id, ivr.flow.clone()), (place.since, record.has_target_slots()));
+        }
+    }
+    let live = state.live();
+    for call in live.iter() {
+        let LiveCall::Summary(summary) = call else { continue };
+        let Some(caller) = summary.queued() else { continue };
+        for scope in &caller.scopes {
+            let callers = queues.entry(scope.clone()).or_default();
+            callers.insert((summary.id, caller.queue.flow.clone()), (caller.since, caller.has_channel));
         }
     }
     queues

@@ -29,7 +29,7 @@ fn unlent(main: &State, id: ShardId, copy: &ShardState, scope: &Scope) -> Option
     let shard = main.shards().get(id).filter(|it| it.lost_at.is_none())?;
     let orders = shard.orders(u64::MAX);
     let unread = copy.events(orders.read);
-    let is_spent = |events: &&ShardEvent| matches!(events, ShardEvent::Admitted(it) if it.summary.caller.scope() == *scope);
+    let is_spent = |events: &&ShardEvent| matches!(events, ShardEvent::Admitted(it) | ShardEvent::AdmittedFree(it) if it.summary.caller.scope() == *scope);
     let (has, lent) =
         (copy.tokens(scope) + unread.messages.iter().filter(is_spent).count() as u32, shard.lent(scope));
     (unread.after == orders.read && unread.read <= orders.after && has > lent)

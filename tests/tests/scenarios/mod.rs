@@ -87,6 +87,7 @@ mod t60_rating;
 mod t60_region;
 mod t60_register;
 mod t60_routing;
+mod t60_sharded_centre;
 mod t60_shards;
 mod t60_sink_keys;
 mod t60_sinks;

@@ -44,6 +44,11 @@ fn t30_a_call_with_bad_audio_is_found_in_the_console() {
 }
 
 #[test]
+fn t30_the_figures_of_a_queue_are_drawn_in_the_console() {
+    run("queues.test.mjs");
+}
+
+#[test]
 fn t30_a_month_is_closed_in_the_console() {
     run("statements.test.mjs");
 }

@@ -10,7 +10,7 @@ use record::{Admit, CallId, Incarnation, NodeId};
 use trunk::{Money, Name, Rated, Scope};
 
 use super::Grant;
-use crate::shard::{Nonce, Order, ShardId, tokens_for};
+use crate::shard::{Nonce, Order, ShardId, free_tokens, tokens_for};
 use crate::state::placed_channel::PlacedChannel;
 use crate::state::{Delta, State, Windows};
 
@@ -35,7 +35,7 @@ impl Escrow<'_> {
     pub(in crate::state) fn grant_quota_for(&mut self, node: NodeId, admit: &Admit) {
         let Some(shard) = self.state.shards.used_by(node) else { return };
         let billed = billed(self.state, admit);
-        for scope in first_tokens(admit).keys() {
+        for scope in first_tokens(self.state, admit).keys() {
             let price = billed.as_ref().filter(|(of, _)| of == scope).and_then(|(_, price)| *price);
 
             self.grant_quota(shard, scope, Need::More, price.unwrap_or_default());
@@ -203,7 +203,7 @@ pub(crate) fn may_admit(state: &State, shard: ShardId, admit: &Admit, tokens: &B
         && !admit.key.is_placed()
         && PlacedChannel::passing_to(state, admit).is_none()
         && target.redirected.is_none() && target.forwarded.is_none()
-// An outline can't record that its caller is withheld.
+// A summary can't record that its caller is withheld.
 && !admit.facts.is_withheld()
         && state.known(&admit.key).is_none()
         && admit.proof.is_none_or(|it| borrower(state, &it) == Some(shard))
@@ -233,9 +233,27 @@ pub(crate) fn is_revoking(state: &State, now: ClusterTime) -> bool {
 }
 
 /// The tokens that a call takes at its first target.
-pub(crate) fn first_tokens(admit: &Admit) -> BTreeMap<Scope, u32> {
+pub(crate) fn first_tokens(state: &State, admit: &Admit) -> BTreeMap<Scope, u32> {
+    if is_free(state, admit) {
+        return free_tokens(&admit.party);
+    }
     let trunks = admit.plan.windows.iter().chain(admit.billed_on().map(|(trunk, _)| trunk));
     tokens_for(&record::slots_for(&admit.plan, 0), trunks)
+}
+
+/// Whether no limit applies to a call's admission: it goes from a gateway to a flow, takes no slot and no money, and counts under no
+/// rate limit. It then needs no token of its trunk, which has none to lend while callers wait in its queue.
+pub(crate) fn is_free(state: &State, admit: &Admit) -> bool {
+    let Some(target) = admit.plan.targets.first() else { return false };
+    let is_rate_limited =
+        |trunk: &Name| state.resources.trunks.get(trunk).is_some_and(|trunk| trunk.limits.has_rate());
+    target.flow().is_some()
+        && target.slots.is_empty()
+        && admit.plan.slots.is_empty()
+        && admit.party.trunk().is_none()
+        && !admit.plan.windows.iter().any(is_rate_limited)
+        && state.version().shards_keep_flows()
+        && billed(state, admit).is_some_and(|(_, price)| price == Some(Money(0)))
 }
 
 fn grants(state: &State) -> impl Iterator<Item = (ShardId, &Scope, &Grant)> {
@@ -261,7 +279,7 @@ fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
 /// For how many more calls all limits of a trunk or gateway have room, lent or not.
 fn room(state: &State, scope: &Scope) -> u32 {
     // A freed channel goes to a caller in a queue.
-    let used = state.slots.used(scope) as u32 + state.calls.queues().ahead(scope, None, || usize::MAX);
+    let used = state.slots.used(scope) as u32 + state.calls.queues().ahead(scope, None, &state.resources);
     let slots = state.resources.concurrent(scope).map_or(u32::MAX, |limit| limit.saturating_sub(used));
     let is_counted = matches!(scope, Scope::Trunk(_)) || state.version().counts_gateway_calls();
     match state.resources.rate_limits(scope) {

@@ -1,4 +1,4 @@
-//! The main group's handling of shard commands. A shard's call counts while it has an outline here, and events about a
+//! The main group's handling of shard commands. A shard's call counts while it has a summary here, and events about a
 //! call without one are ignored. So each call is in one group, and produces one CDR.
 
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use record::{CallId, CallRecord, Cdr, End, HangupBy, NodeId, Phase};
 use trunk::{Money, Rated, Scope};
 
 use super::escrow::{Escrow, Need};
+use super::requests::ShardCall;
 use super::{Shard, Wish};
 use crate::command::Batch;
 use crate::shard::{Admitted, CallSummary, MessageBatch, Order, ShardCommand, ShardEvent, ShardId};
@@ -91,7 +92,14 @@ impl Ledger<'_> {
         let (mut spent, mut is_awaited, mut has_orphans) = (BTreeMap::new(), false, false);
         for news in shard.post.open(batch) {
             match news {
-                ShardEvent::Admitted(admitted) => self.admit(id, admitted, &mut spent),
+                ShardEvent::Admitted(admitted) => self.admit(id, admitted, false, &mut spent),
+                ShardEvent::AdmittedFree(admitted) => self.admit(id, admitted, true, &mut spent),
+                ShardEvent::Changed(call, slots, status) => {
+                    if let Some(call) = ShardCall::find(self.state, self.deltas, *call) {
+                        call.follow(slots, status);
+                    }
+                }
+                ShardEvent::Requested(request) => ShardCall::decide(self.state, self.deltas, request),
                 ShardEvent::Answered(call, wall, time) => {
                     let Some(summary) = self.state.calls.answer_summary(*call, *wall) else { continue };
                     let summary = summary.clone();
@@ -129,9 +137,9 @@ impl Ledger<'_> {
     }
 
     /// Tokens become slots, calls in windows and money of a call: in one step, so that the room is never free in between.
-    fn admit(&mut self, id: ShardId, admitted: &Admitted, spent: &mut BTreeMap<Scope, u32>) {
+    fn admit(&mut self, id: ShardId, admitted: &Admitted, is_free: bool, spent: &mut BTreeMap<Scope, u32>) {
         let (mut summary, call) = (admitted.summary.clone(), admitted.summary.id);
-        for (scope, tokens) in admitted.tokens() {
+        for (scope, tokens) in admitted.tokens(is_free) {
             self.escrow().spend(id, &scope, tokens);
             *spent.entry(scope).or_default() += tokens;
         }
@@ -245,10 +253,13 @@ impl Ledger<'_> {
         self.take(record.clone()).map(|(_, record)| self.deltas.push(Delta::HandedOver(record))).is_some()
     }
 
-    /// A record takes the place of its outline, with the same slots.
+    /// A record takes the place of its summary. Slots that were granted and are not in the record yet become free.
     fn take(&mut self, record: Arc<CallRecord>) -> Option<(ShardId, Arc<CallRecord>)> {
         let summary = self.remove(record.id)?;
-        let record = summary.keyed(record);
+        let record = summary.reconcile(record);
+        let unused: Vec<_> =
+            summary.slots.iter().filter(|slot| !record.slots.contains(slot)).cloned().collect();
+        self.state.slots.release(record.id, &unused);
         self.state.former_owners.note_admission(record.id, &record.admit, &self.state.resources);
         self.state.calls.insert(record.clone());
         debug_assert_call(self.state, record.id);

@@ -2,6 +2,7 @@
 
 mod escrow;
 mod ledger;
+mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use super::State;
 use crate::shard::{ChannelEnd, MessageBatch, Nonce, Order, ShardId};
 
 pub(super) use escrow::{Escrow, borrower};
-pub(crate) use escrow::{first_tokens, is_revoking, may_admit, overdue};
+pub(crate) use escrow::{first_tokens, is_free, is_revoking, may_admit, overdue};
 pub(super) use ledger::Ledger;
 pub(crate) use ledger::is_orphan;
 

@@ -176,27 +176,28 @@ pub(crate) fn state_of(call: LiveCall<'_>) -> &'static str {
 }
 
 /// The caller's number and the called one, as a tenant or the provider is shown them.
-fn numbers<'a>(call: LiveCall<'a>, view: Option<&TenantView>) -> [&'a str; 2] {
+pub(crate) fn numbers<'a>(call: LiveCall<'a>, view: Option<&TenantView>) -> [&'a str; 2] {
     let [from, to] = call.numbers();
-    let from = match (view.and_then(|view| view.part_in(call)), call) {
-        (None, _) => from,
-        (Some(_), _) if call.is_withheld() => call::Facts::WITHHELD,
-        (Some(Part::Owner), _) => from,
-        (Some(Part::Called(_)), LiveCall::Full(record)) if record.admit.caller.private => {
-            call::Facts::WITHHELD
-        }
-        (Some(Part::Called(_)), LiveCall::Full(record)) => &record.admit.caller.number,
+    let Some(view) = view else { return [from, to] };
+    let from = match call {
+        _ if call.is_withheld() => call::Facts::WITHHELD,
+        _ if view.part_in(call) == Some(Part::Owner) => from,
+        LiveCall::Full(record) if record.admit.caller.private => call::Facts::WITHHELD,
+        LiveCall::Full(record) => &record.admit.caller.number,
         // A summary has From as it was received, which a trunk's callee may not have been shown.
-        (Some(Part::Called(_)), LiveCall::Summary(summary)) if summary.caller.trunk().is_some() => "",
-        (Some(Part::Called(_)), LiveCall::Summary(_)) => from,
+        LiveCall::Summary(summary) if summary.caller.trunk().is_some() => "",
+        LiveCall::Summary(_) => from,
     };
     [from, to]
 }
 
 /// `on` or `paused`, if the call is recorded. A tenant is shown the state of its own recordings.
 fn recording(call: LiveCall<'_>, view: Option<&TenantView>) -> Option<&'static str> {
-    let LiveCall::Full(record) = call else { return None };
-    let services = record.services.as_ref()?;
+    let services = match call {
+        LiveCall::Full(record) => record.services.as_ref()?,
+        // A recorded call stays in its shard only while it has one owner and no pause.
+        LiveCall::Summary(summary) => return summary.status.as_ref()?.is_recorded.then_some("on"),
+    };
     let pauses = match view {
         Some(view) => view.recordings(services, view.part_in(call)?),
         None => services.recordings().map(|(_, tenant)| services.is_paused_for(tenant.as_ref())).collect(),

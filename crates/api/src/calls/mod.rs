@@ -6,6 +6,7 @@ pub(crate) mod idempotency;
 pub(crate) mod live;
 pub(crate) mod pause;
 mod place;
+mod queue_figures;
 pub(crate) mod queues;
 pub(crate) mod routes;
 pub(crate) mod trace;

@@ -45,26 +45,26 @@ pub(crate) async fn list(
     Extension(caller): Extension<Caller>,
     Query(query): Query<QueueQuery>,
 ) -> Json<QueueList> {
-    let (records, visible) = (node.cluster().read(cluster::State::queued), VisibleCalls::of(&node, &caller));
-    let (now, mut queues) = (node.cluster().time(), BTreeMap::new());
-    for record in &records {
-        let Some((ivr, place)) = record
-            .ivr
-            .as_ref()
-            .zip(record.queue())
-            .filter(|(ivr, _)| visible.has_trunk(record.id, &ivr.owner))
-        else {
-            continue;
-        };
-        let queue = queues.entry((&ivr.owner, &ivr.flow, ivr.step)).or_insert_with(|| CallerQueue {
-            flow: ivr.flow.to_string(),
-            trunk: ivr.owner.to_string(),
-            step: u32::from(ivr.step) + 1,
-            longest_wait_ms: u64::try_from(now.since(place.since).as_millis()).unwrap_or(u64::MAX),
+    let callers = node.cluster().read(cluster::State::queued);
+    let visible = VisibleCalls::of(&node, &caller);
+    let now = node.cluster().time();
+    let mut queues = BTreeMap::new();
+    for (call, queued) in
+        callers.iter().filter(|(call, queued)| visible.has_trunk(*call, &queued.queue.trunk))
+    {
+        let queue = queues.entry(&queued.queue).or_insert_with(|| CallerQueue {
+            flow: queued.queue.flow.to_string(),
+            trunk: queued.queue.trunk.to_string(),
+            step: queued.queue.step_number(),
+            longest_wait_ms: u64::try_from(now.since(queued.since).as_millis()).unwrap_or(u64::MAX),
             ..CallerQueue::default()
         });
-        *if ivr.connecting { &mut queue.ringing } else { &mut queue.waiting } += 1;
-        queue.calls.push(record.id.to_string());
+        if queued.is_connecting {
+            queue.ringing += 1;
+        } else {
+            queue.waiting += 1;
+        }
+        queue.calls.push(call.to_string());
     }
     Json(QueueList(queues.into_values().take(query.limit.unwrap_or(usize::MAX)).collect()))
 }

@@ -3,7 +3,7 @@
 use cluster::Role::{Admin, Operate, Read};
 use serde_json::{Value, json};
 
-use super::{bots, control, live, place, queues, trace, transfer};
+use super::{bots, control, live, place, queue_figures, queues, trace, transfer};
 use crate::route::Access::{Own, StreamKeyOr};
 use crate::route::{Content, Route};
 
@@ -34,6 +34,10 @@ pub(crate) fn routes() -> Vec<Route> {
             .takes_idempotency_key(),
         Route::get("/v1/queues", Own(Read), queues::list)
             .named("list_queues", "the queues that have callers"),
+        Route::get("/v1/queues/figures", Own(Read), queue_figures::report).named(
+            "get_queue_figures",
+            "each queue's callers in a period, their waits and the service level",
+        ),
         Route::get("/v1/trunks/{name}/lookup-key", Own(Admin), queues::lookup_key)
             .named("get_lookup_key", "the key that signs a trunk's look-ups"),
         Route::get("/v1/trunks/{name}/stream-key", Own(Admin), bots::stream_key).named(

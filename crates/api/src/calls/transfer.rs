@@ -62,13 +62,13 @@ pub(crate) async fn transfer(
     // A trunk that has changed hands during the call is neither tenant's.
     let is_own =
         |trunk: &trunk::Name| visible.has_trunk(call.id(), trunk) && caller.sees_trunk(trunk, &resources);
-    let flow = if let LiveCall::Full(it) = call { it.ivr.as_ref().filter(|_| it.is_in_flow()) } else { None };
-    if flow.is_some_and(|flow| !resources.trunks.contains_key(&flow.owner)) {
+    let flow_owner = call.flow_owner();
+    if flow_owner.is_some_and(|owner| !resources.trunks.contains_key(owner)) {
         return Err(Problem::conflict(
             "the trunk of this call's flow has been deleted, so it can call no target",
         ));
     }
-    let owner = flow.and_then(|it| resources.trunks.get(&it.owner)).filter(|trunk| is_own(&trunk.name));
+    let owner = flow_owner.and_then(|owner| resources.trunks.get(owner)).filter(|trunk| is_own(&trunk.name));
     if let Some((owner, to)) = owner.zip(wanted.to.as_ref()) {
         drop(
             control::give(&request, Action::Connect(control::target(&node, &caller, owner, "to", to)?))
@@ -186,7 +186,7 @@ fn leaving(call: LiveCall<'_>, leg: Option<Leg>) -> Result<(Side, Party), Proble
         LiveCall::Full(record) => {
             record.is_in_flow() || record.transfers.as_ref().is_some_and(|it| it.is_dialling())
         }
-        LiveCall::Summary(_) => false,
+        LiveCall::Summary(_) => call.flow_owner().is_some(),
     };
     if call.answered_at().is_none() || is_busy {
         return Err(Problem::conflict(

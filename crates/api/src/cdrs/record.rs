@@ -134,6 +134,26 @@ pub(crate) struct CallDetailRecord {
     tenant_id: Option<String>,
     /// Whose its parts are, if trunks of several owners took part. A tenant is not shown it
     owners: Option<RecordOwners>,
+    /// The caller's visits to queues. A tenant is shown those to its own
+    #[serde(default)]
+    queues: Vec<RecordQueue>,
+}
+
+/// A caller's visit to a queue.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[allow(dead_code, reason = "it describes what is streamed")]
+pub(crate) struct RecordQueue {
+    trunk: String,
+    flow: String,
+    /// Counted from 1
+    step: u32,
+    /// The id of the trunk's tenant
+    tenant_id: Option<String>,
+    joined_at: String,
+    wait_ms: u64,
+    /// answered, abandoned, overflowed or ended
+    outcome: String,
 }
 
 /// The ids of the tenants that own the parts of a record; null is the provider.

@@ -26,6 +26,7 @@ use crate::http::Query;
 use crate::monitoring::displaced::{Displaced, DisplacedEvent};
 use crate::monitoring::overview;
 use crate::monitoring::overview::Alert;
+use crate::monitoring::queue_events::ReportedVisits;
 use crate::nodes::members;
 use crate::problem::Problem;
 use crate::trunks::registrations;
@@ -36,7 +37,7 @@ use crate::view::{self, TenantView, Termination};
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct EventQuery {
-    /// call, registration, health, alert, control: some of them, with commas; left out: all
+    /// call, registration, health, alert, control, queue: some of them, with commas; left out: all
     kinds: Option<String>,
     /// The id of the last event that was read, as the header Last-Event-ID has it
     after: Option<String>,
@@ -80,7 +81,7 @@ pub(crate) struct AlertChange {
     alert: Alert,
 }
 
-const KINDS: [&str; 5] = ["call", "registration", "health", "alert", "control"];
+const KINDS: [&str; 6] = ["call", "registration", "health", "alert", "control", "queue"];
 
 /// One event of the feed.
 #[derive(Clone, Debug)]
@@ -104,6 +105,7 @@ struct Feed {
     calls: BTreeMap<CallId, &'static str>,
     /// The number of the last order of each call that has any.
     orders: BTreeMap<CallId, u32>,
+    visits: ReportedVisits,
     registrations: BTreeMap<String, Registration>,
     /// Version counters that change when the registrations may have changed.
     bindings: Option<(u64, (u64, u64))>,
@@ -205,6 +207,34 @@ impl Feed {
         }
     }
 
+    /// Reports what has happened to a live call in queues, each event to the tenant of its queue.
+    fn push_visits(&mut self, call: LiveCall<'_>, owners: &Owners) {
+        let Some(visits) = call.queue_visits() else { return };
+        for change in self.visits.changes(call.id(), visits) {
+            let shown = owners.of_trunk(call.id(), &change.visit.queue.trunk).map(|id| {
+                let view = TenantView::new(id.clone(), owners.clone());
+                let event = change.event(call.id(), live::numbers(call, Some(&view)), Some(&view));
+                (id, Some(json(&event)))
+            });
+            let data = json(&change.event(call.id(), call.numbers(), None));
+            self.keep(Event { kind: "queue", data, tenants: shown.into_iter().collect() });
+        }
+    }
+
+    /// The same for a call that has ended.
+    fn push_last_visits(&mut self, seq: u64, cdr: &Cdr, owners: &Owners) {
+        for change in self.visits.changes(cdr.id, &cdr.queues) {
+            let shown = change.visit.tenant.clone().map(|id| {
+                let view = TenantView::new(id.clone(), owners.clone());
+                let CallEnded { from, to, .. } = ended_for(&view, seq, cdr);
+                (id, Some(json(&change.event(cdr.id, [&from, &to], Some(&view)))))
+            });
+            let data = json(&change.event(cdr.id, [&cdr.facts.from, &cdr.facts.to], None));
+            self.keep(Event { kind: "queue", data, tenants: shown.into_iter().collect() });
+        }
+        self.visits.remove(cdr.id);
+    }
+
     /// A call is in this state now; whether that is new.
     fn turns(&mut self, call: CallId, state: &'static str) -> bool {
         self.calls.insert(call, state) != Some(state)
@@ -296,6 +326,12 @@ impl Events {
                 }
             };
             feed.orders = calls.iter().filter_map(last).collect();
+            feed.visits = ReportedVisits::default();
+            for call in calls.iter() {
+                if let Some(visits) = call.queue_visits() {
+                    feed.visits.changes(call.id(), visits);
+                }
+            }
             (feed.alerts, feed.registrations) = (alerts, registrations);
             (feed.down, feed.bindings) = (down, Some(bindings));
         }
@@ -312,6 +348,7 @@ impl Events {
                 let tenants = view::tenants_in(&owners, call).into_iter().map(shown);
                 feed.push_call(&live::call(node, call, &owners, None), tenants);
             }
+            feed.push_visits(call, &owners);
         };
         match news {
             CallChange::Changed(record) => {
@@ -336,6 +373,7 @@ impl Events {
             CallChange::Recorded(seq, cdr) => {
                 feed.calls.remove(&cdr.id);
                 feed.orders.remove(&cdr.id);
+                feed.push_last_visits(seq, &cdr, &owners);
                 let called =
                     cdr.owners.iter().flat_map(|owners| &owners.called).map(|called| called.id.clone());
                 let shown = |id: TenantId| (id.clone(), ended_for(&view_of(&id), seq, &cdr));

@@ -4,4 +4,5 @@ mod displaced;
 pub(crate) mod events;
 pub(crate) mod overview;
 mod probes;
+pub(crate) mod queue_events;
 pub(crate) mod routes;

@@ -77,6 +77,7 @@ const FILES: &[(&str, &str)] = files! {
     "console/views/numbers.js"
     "console/views/overview.js"
     "console/views/prices.js"
+    "console/views/queues.js"
     "console/views/recording.js"
     "console/views/recordings.js"
     "console/views/records.js"

@@ -86,7 +86,7 @@ impl TenantView {
     }
 
     /// Whether a Request-URI leads to a gateway that is not the tenant's.
-    fn is_carriers(&self, uri: &str) -> bool {
+    pub(crate) fn is_carriers(&self, uri: &str) -> bool {
         let Ok(target) = SipTarget::parse(uri) else { return false };
         let port = target.port.unwrap_or(target.transport().default_port());
         match &target.host {

@@ -92,6 +92,7 @@ impl RecordView {
             "trunk" | "callee_trunk" => trunk.clone(),
             "from" | "presented_caller_id" | "callee_caller_id" => caller_id.clone(),
             "direction" => "in".into(),
+            "queues" => queues_of(value, tenant.as_ref()),
             "call_id_a" => "".into(),
             "sip_status" if let Some(missed) = missed => missed["missed_status"].clone(),
             "ended_at" if let Some(missed) = missed => missed["missed_at"].clone(),
@@ -139,6 +140,7 @@ fn billed(record: &Record, ownership: &Ownership) -> Record {
         "events" if ownership.is_shared => ownership.events(record),
         "attempts" => ownership.all_attempts(record),
         "events" => value.clone(),
+        "queues" => queues_of(value, Some(&ownership.id)),
         "callee_tenant" | "callee_trunk" | "callee_caller_id" if ownership.has_callee => value.clone(),
         "callee_tenant" | "callee_trunk" | "callee_caller_id" => Value::Null,
         _ if OF_BOTH.contains(&key) || OF_THE_PAYER.contains(&key) => value.clone(),
@@ -151,6 +153,15 @@ fn billed(record: &Record, ownership: &Ownership) -> Record {
         set(&mut shown, &["diversion"], &json!([]));
     }
     shown
+}
+
+/// The visits to the queues of one owner.
+fn queues_of(visits: &Value, tenant: Option<&TenantId>) -> Value {
+    let is_own = |visit: &&Value| match tenant {
+        Some(id) => is_id(&visit["tenant_id"], id),
+        None => visit["tenant_id"].is_null(),
+    };
+    visits.as_array().into_iter().flatten().filter(is_own).cloned().collect()
 }
 
 impl TenantView {

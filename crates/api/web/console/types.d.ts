@@ -73,6 +73,14 @@ declare namespace Api {
     id: string; from: string; to: string; trunk: Maybe<string>; gateway: Maybe<string>; direction: string; state: string;
     node: Maybe<number>; started_at: string; answered_at: Maybe<string>; recording: Maybe<"on" | "paused">;
   }
+  interface QueueSums {
+    offered: number; answered: number; abandoned: number; overflowed: number; ended: number; service_level: number;
+    mean_wait_ms: Maybe<number>; longest_wait_ms: number;
+  }
+  interface QueueSummary extends QueueSums {
+    trunk: string; flow: string; step: number; tenant_id: Maybe<string>; intervals: (QueueSums & { start: string })[];
+  }
+  interface QueueReport { since: string; within_s: number; items: QueueSummary[] }
   interface Queue {
     flow: string; trunk: Maybe<string>; step: number; waiting: number; ringing: number; longest_wait_ms: number;
     calls: string[];

@@ -49,6 +49,8 @@ const CUSTOMERS: [Customer; 3] = [
 /// The last bytes of their loopback addresses.
 const FIRST_PBX: u8 = 210;
 const FIRST_CARRIER: u8 = 220;
+const QUEUE_PBX: u8 = 219;
+const QUEUE_CARRIER: u8 = 229;
 const ENDLESS: u64 = 1 << 32;
 const CUSTOMER_USER: &str = "bakery";
 
@@ -73,6 +75,10 @@ impl Sample {
                 .replace(&format!("{{carrier-{n}}}"), &carrier.to_string());
             loads.push(LoadArgs { seed: n.into(), ..customer.load(stage.home(n), pbx, carrier) });
         }
+        let (callers, agents) = (address(QUEUE_CARRIER)?, address(QUEUE_PBX)?);
+        resources =
+            resources.replace("{callers}", &callers.to_string()).replace("{agents}", &agents.to_string());
+        loads.push(queue_load(stage.home(1), callers, agents));
         let client = stage.first().client();
         let post = |path, body: serde_json::Value| {
             client.post(path, "application/json", body.to_string().as_bytes())
@@ -124,5 +130,25 @@ impl Customer {
             mix,
             ..LoadArgs::new(target, pbx)
         }
+    }
+}
+
+/// Callers of the helpdesk's queue. They are more than its two agents can take, and some hang up before their turn.
+fn queue_load(target: SocketAddr, callers: SocketAddr, agents: SocketAddr) -> LoadArgs {
+    let mix = Mix {
+        answer: Duration::from_secs(2),
+        hold: Duration::from_secs(5),
+        hold_spread: Duration::from_secs(40),
+        ..Mix::default()
+    };
+    LoadArgs {
+        callee_listen: Some(agents),
+        rate: 0.15,
+        calls: ENDLESS,
+        from: "+31655504321".to_owned(),
+        to: "+31205550500".to_owned(),
+        media: true,
+        mix,
+        ..LoadArgs::new(target, callers)
     }
 }

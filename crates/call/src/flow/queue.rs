@@ -59,6 +59,7 @@ impl Runner<'_> {
         let state = &mut self.app.ivr.state;
         if state.queue.is_none() {
             self.app.wait = None;
+            state.queued_at = self.cx.context().bindings.records_events().then(|| self.cx.wall());
         }
         let wait = self.app.wait.get_or_insert_with(|| Box::new(Wait::new(now, Duration::ZERO)));
         if wait.queue.is_some() {

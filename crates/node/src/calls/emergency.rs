@@ -96,7 +96,7 @@ impl Unrecorded {
             // As `apply` decides where no limit counts.
             CallCommand::Admit(_) => Outcome::Target(0),
             CallCommand::Change(Change::Attempt(attempt)) => Outcome::Target(attempt.from_target),
-            CallCommand::Refuse(_) | CallCommand::Change(_) => Outcome::Done,
+            CallCommand::Refuse(_) | CallCommand::Change(_) | CallCommand::InShard(_) => Outcome::Done,
         })
     }
 

@@ -21,8 +21,8 @@ const AHEAD: Duration = Duration::from_secs(2);
 pub(crate) fn tend(site: &Site, calls: &Dispatcher) {
     limit_rules(site, calls);
     let now = site.cluster.cluster().time();
-    let mut ending = site.cluster.read(|state| state.paid_until(now, RENEW_MS));
-    ending.retain(|(id, ..)| calls.has(id.original()));
+    let own = own_calls(site, calls);
+    let ending = site.cluster.read(|state| state.paid_until(&own, now, RENEW_MS));
     let renewed: Vec<CallId> =
         ending.iter().filter(|(_, has_more, _)| *has_more).map(|(id, ..)| *id).collect();
     if !renewed.is_empty() {
@@ -44,11 +44,17 @@ pub(crate) fn limit_rules(site: &Site, calls: &Dispatcher) {
         return;
     }
     let (now, time) = (site.now(), site.cluster.cluster().time());
-    let mut all: Vec<_> = site.cluster.read(|state| state.paid_ends().collect());
+    let own = own_calls(site, calls);
+    let mut all = site.cluster.read(|state| state.paid_ends(&own));
     // The earliest of a call's reservations comes last, and stays in the map.
     all.sort_by_key(|(_, end)| std::cmp::Reverse(*end));
     let left =
         all.into_iter().map(|(id, end)| (id.original(), Duration::from_millis(end.0.saturating_sub(time.0))));
-    let near = left.filter(|(id, left)| *left < env::RULE_LIFE + AHEAD && calls.has(*id));
+    let near = left.filter(|(_, left)| *left < env::RULE_LIFE + AHEAD);
     site.world.relay.set_paid_until(near.map(|(id, left)| (id.0, now + left)).collect::<BTreeMap<_, _>>());
+}
+
+/// The calls of this node, unless no call of the cluster has a reservation.
+fn own_calls(site: &Site, calls: &Dispatcher) -> Vec<CallId> {
+    if site.cluster.read(cluster::State::has_reservations) { calls.ids() } else { Vec::new() }
 }

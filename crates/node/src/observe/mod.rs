@@ -6,6 +6,7 @@ pub(crate) mod call_watch;
 pub(crate) mod ended_calls;
 pub(crate) mod full;
 pub(crate) mod metrics;
+pub(crate) mod queues;
 pub(crate) mod refused_sources;
 pub(crate) mod service_metrics;
 pub(crate) mod supply;

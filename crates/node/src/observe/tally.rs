@@ -7,6 +7,7 @@ use call::{Cdr, HangupBy, LegQuality};
 
 use crate::observe::attempts::Attempts;
 use crate::observe::metrics::{counter, header};
+use crate::observe::queues::QueueMetrics;
 use crate::observe::traffic::Traffic;
 
 /// Sums over the calls that ended on this node.
@@ -24,6 +25,8 @@ pub(crate) struct Tally {
     pub(crate) traffic: Traffic,
     /// Their attempts by gateway.
     pub(crate) attempts: Attempts,
+    /// Their visits to queues.
+    pub(crate) queues: QueueMetrics,
 }
 
 impl Tally {
@@ -38,6 +41,7 @@ impl Tally {
         }
         self.traffic.add(cdr);
         self.attempts.add(cdr);
+        self.queues.add(cdr);
         // The call that forwards another has the same media.
         let qualities = [cdr.ingress_quality, cdr.egress_quality].into_iter().flatten();
         qualities.filter(|_| !cdr.is_forward()).for_each(|quality| self.add_quality(quality));

@@ -134,6 +134,10 @@ impl Replica {
             // A call has at most two slots of a scope, so this bound settles most cases.
             let slots_max = state.call_counts().all() as u64 * 2;
             call.slots().iter().any(|slot| {
+                // A waiting caller gets this channel, so no new call is refused if its release joins the next batch.
+                if matches!(call, cluster::LiveCall::Summary(_)) && state.is_awaited(&slot.scope) {
+                    return false;
+                }
                 let limit = state.resources().concurrent(&slot.scope).map_or(u64::MAX, u64::from);
                 let nine_tenths = limit.saturating_mul(9) / 10;
                 slots_max >= nine_tenths && u64::from(state.usage(&slot.scope).concurrent) >= nine_tenths

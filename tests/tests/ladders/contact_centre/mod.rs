@@ -3,6 +3,7 @@
 mod bots;
 mod conversation;
 mod deletion;
+mod figures;
 mod flows;
 mod idempotency;
 mod lookups;

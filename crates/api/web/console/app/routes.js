@@ -19,6 +19,7 @@ export function routes() {
     { address: "overview", view: "overview", menu: ["", "Overview"] },
     { address: "calls", view: "calls", menu: [calls, "Live calls"] },
     { address: "calls/:id", view: "call" },
+    { address: "queues", view: "queues", menu: [calls, "Queues"] },
     { address: "records", view: "records", menu: [calls, "Past calls"] },
     { address: "records/:id", view: "call" },
     { address: "recordings", view: "recordings", menu: [calls, "Recordings"], isAllowed: recordings },

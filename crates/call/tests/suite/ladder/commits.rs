@@ -62,6 +62,7 @@ impl World {
                 self.record = Some(record);
                 Outcome::Target(target)
             }
+            CallCommand::InShard(_) => unreachable!("no call proposes it"),
             CallCommand::Refuse(refuse) => {
                 self.cdrs.push(Cdr::refused(self.call.id(), &refuse, node));
                 Outcome::Done
@@ -109,6 +110,7 @@ pub fn name_of(command: &CallCommand) -> &'static str {
     match command {
         CallCommand::Admit(_) => "Admit",
         CallCommand::Refuse(_) => "Refuse",
+        CallCommand::InShard(_) => unreachable!("no call proposes it"),
         CallCommand::Change(change) => match change {
             Change::Attempt(_) => "Attempt",
             Change::Progress(_) => "Progress",
