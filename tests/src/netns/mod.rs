@@ -182,6 +182,13 @@ impl Net {
             .collect()
     }
 
+    /// Lets one core process the packets that a host receives, and another those that it has sent (receive packet steering).
+    pub fn steer(&self, host: &str, received_core: u32, sent_core: u32) {
+        for (owner, device, core) in [(host, "eth0", received_core), (BRIDGE, &port(host), sent_core)] {
+            self.sh(owner, &format!("echo {:x} > /sys/class/net/{device}/queues/rx-0/rps_cpus", 1 << core));
+        }
+    }
+
     /// Pulls a host's cable, or plugs it in again.
     pub fn plug(&self, host: &str, plugged: bool) {
         let word = if plugged { "up" } else { "down" };

@@ -24,6 +24,9 @@ pub struct NumberedCalls {
 }
 
 impl NumberedCalls {
+    /// The port of all callers and all callees.
+    pub const RTP_PORT: u16 = 6_000;
+
     /// The resources that these calls need. `trunk` has further keys for the caller's trunk.
     pub fn resources(net: &Net, trunk: &str) -> String {
         format!(
@@ -45,13 +48,13 @@ impl NumberedCalls {
                     net.on(host, || UdpSocket::bind((net.address(host), port))).expect("the port is free");
                 syscall::set_receive_buffer(socket.as_fd(), 32 << 20).expect("a buffer");
                 socket.set_read_timeout(Some(wait::DEADLINE)).expect("it is open");
-                socket.set_nonblocking(port == RTP_PORT).expect("it is open");
+                socket.set_nonblocking(port == Self::RTP_PORT).expect("it is open");
                 socket
             })
         };
         let mut calls = NumberedCalls {
             sip: bind(5060),
-            rtp: bind(RTP_PORT),
+            rtp: bind(Self::RTP_PORT),
             ports: Vec::new(),
             round: 0,
             arrived: BTreeMap::new(),
@@ -94,6 +97,11 @@ impl NumberedCalls {
             let port = message.split_once("m=audio ").and_then(|(_, it)| it.split(' ').next()?.parse().ok());
             SocketAddr::new(node.ip(), port.expect("an audio stream"))
         })
+    }
+
+    /// For each call, the relay's ports towards the caller and the callee.
+    pub fn relay_ports(&self) -> &[[SocketAddr; 2]] {
+        &self.ports
     }
 
     /// The number of the next round.
@@ -159,7 +167,8 @@ impl NumberedCalls {
 fn send(socket: &UdpSocket, to: SocketAddr, head: &str, has_sdp: bool) {
     let ip = socket.local_addr().expect("it is bound").ip();
     let sdp = format!(
-        "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio {RTP_PORT} RTP/AVP 8\r\n"
+        "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio {} RTP/AVP 8\r\n",
+        NumberedCalls::RTP_PORT
     );
     let (kind, body) = if has_sdp { ("Content-Type: application/sdp\r\n", sdp.as_str()) } else { ("", "") };
     let message = format!("{head}Contact: <sip:{ip}>\r\n{kind}Content-Length: {}\r\n\r\n{body}", body.len());
@@ -180,4 +189,3 @@ fn field<'a>(message: &'a str, name: &str) -> &'a str {
 }
 
 static NEXT: AtomicU32 = AtomicU32::new(0);
-const RTP_PORT: u16 = 6_000;

@@ -4,6 +4,7 @@
 //! is the median of its rounds. The subjects' rounds alternate, so that a noisy neighbour affects both. This is not a
 //! test: no figure fails a build.
 
+mod centre;
 mod figures;
 mod generator;
 mod load;
@@ -66,6 +67,7 @@ fn main() -> ExitCode {
         ["generate", rest @ ..] => generator::main(rest),
         ["flood", rest @ ..] => overload::main(rest),
         ["rtp", rest @ ..] => rtp::Options::parse(rest).and_then(|options| rtp::run(&options)),
+        ["kernel", rest @ ..] => rtp::Options::parse(rest).and_then(|options| rtp::kernel::run(&options)),
         ["rtp-generate", rest @ ..] => rtp::role(rtp::generator::main(rest)),
         ["rtp-relay", rest @ ..] => rtp::role(rtp::relay::main(rest)),
         ["--help" | "-h"] => {
@@ -75,6 +77,7 @@ fn main() -> ExitCode {
         ["records", rest @ ..] => records::Options::parse(rest).and_then(|options| records::run(&options)),
         ["recorded", rest @ ..] => recorded::Options::parse(rest).and_then(|options| recorded::run(&options)),
         ["scale", rest @ ..] => scale::Options::parse(rest).and_then(|options| scale::run(&options)),
+        ["centre", rest @ ..] => centre::Options::parse(rest).and_then(|options| centre::run(&options)),
         ["tables", rest @ ..] => tables::run(rest),
         ["anchored", rest @ ..] => signalling::Settings::anchored(rest).and_then(|s| signalling::run(&s)),
         ["cluster", rest @ ..] => signalling::Settings::cluster(rest).and_then(|s| signalling::run(&s)),
@@ -98,8 +101,10 @@ const USAGE: &str = "usage: cargo xtask bench                measures everything
        cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--only cluster|kamailio]
        cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
                                [--held 100000] [--shard-size 3] [--beside PROGRAM]
+       cargo xtask bench centre [--parts nodes,queue,media] [--rate 30] [--seconds 10] [--rounds 3] [--beside PROGRAM]
        cargo xtask bench tables [--divisors 10,1]
        cargo xtask bench rtp [--srtp] [--calls 200,500] [--rounds 3] [--seconds 5]
+       cargo xtask bench kernel [--calls 200,500] [--rounds 3] [--seconds 5]
        cargo xtask bench records [--count 1000000] [--readers 100] [--rate 200] [--seconds 10]
        cargo xtask bench recorded [--calls 300] [--seconds 180] [--nodes 3]
 example: cargo xtask bench signalling --parts cost --rounds 5";

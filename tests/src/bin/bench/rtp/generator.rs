@@ -7,6 +7,7 @@
 use std::io::{self, Read as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::os::fd::AsFd as _;
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::time::{ClockId, clock_gettime};
@@ -78,20 +79,15 @@ pub fn main(words: &[&str]) -> io::Result<()> {
     let duration_ms: u64 = words.first().and_then(|n| n.parse().ok()).unwrap_or(1000);
     let mut text = String::new();
     io::stdin().read_to_string(&mut text)?;
-    let mut targets = [Vec::new(), Vec::new()];
-    for line in text.lines() {
-        let mut ends = line.split(' ').map_while(|end| end.parse::<SocketAddr>().ok());
-        for target in &mut targets {
-            target.extend(ends.next());
-        }
-    }
-    let report = Generator::open(targets, words.get(1).and_then(|it| env::AudioCodec::from_name(it)))?
-        .run(duration_ms * 1_000_000)?;
+    let sockets = [UdpSocket::bind(INGRESS)?, UdpSocket::bind(EGRESS)?];
+    let codec = words.get(1).and_then(|name| env::AudioCodec::from_name(name));
+    let report = Generator::open(sockets, &text, codec)?.run(Duration::from_millis(duration_ms))?;
     println!("{}", report.write());
     Ok(())
 }
 
-struct Generator {
+/// The sender and receiver of all packets.
+pub struct Generator {
     /// The callers' socket and the callees'.
     sockets: [UdpSocket; 2],
     /// The destination of each caller and of each callee.
@@ -106,8 +102,19 @@ struct Generator {
 }
 
 impl Generator {
-    fn open(targets: [Vec<SocketAddr>; 2], codec: Option<env::AudioCodec>) -> io::Result<Generator> {
-        let sockets = [UdpSocket::bind(INGRESS)?, UdpSocket::bind(EGRESS)?];
+    /// `sockets` are the callers' and the callees'. `text` has a line for each call, with the destinations of the two.
+    pub fn open(
+        sockets: [UdpSocket; 2],
+        text: &str,
+        codec: Option<env::AudioCodec>,
+    ) -> io::Result<Generator> {
+        let mut targets = [Vec::new(), Vec::new()];
+        for line in text.lines() {
+            let mut ends = line.split(' ').map_while(|end| end.parse::<SocketAddr>().ok());
+            for target in &mut targets {
+                target.extend(ends.next());
+            }
+        }
         for socket in &sockets {
             syscall::set_receive_buffer(socket.as_fd(), 64 << 20)?;
         }
@@ -122,7 +129,9 @@ impl Generator {
         })
     }
 
-    fn run(mut self, duration_ns: u64) -> io::Result<Report> {
+    /// Sends for so long after the warm-up.
+    pub fn run(mut self, duration: Duration) -> io::Result<Report> {
+        let duration_ns = duration.as_nanos() as u64;
         let calls = self.targets[0].len() as u64;
         if calls == 0 || self.targets[1].len() as u64 != calls {
             return Err(io::Error::other("no targets"));

@@ -10,6 +10,7 @@
 //! With `--transcode CODEC` the callers have that codec and the callees PCMA. Latency is not measured then.
 
 pub mod generator;
+pub mod kernel;
 mod ng;
 mod party;
 pub mod relay;
@@ -17,6 +18,7 @@ mod voice;
 
 use std::fmt;
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::BenchError;
@@ -64,6 +66,19 @@ pub struct Figures {
     pub p50_us: u32,
     /// Its 99th percentile.
     pub p99_us: u32,
+}
+
+impl Figures {
+    fn new(calls: usize, cpu_s_per_million: f64, report: &Report) -> Figures {
+        let lost = report.sent.saturating_sub(report.received);
+        Figures {
+            calls,
+            cpu_s_per_million,
+            loss_percent: 100.0 * lost as f64 / report.sent.max(1) as f64,
+            p50_us: report.p50_us,
+            p99_us: report.p99_us,
+        }
+    }
 }
 
 /// Both relays under one load.
@@ -145,9 +160,10 @@ pub fn role(result: io::Result<()>) -> Result<(), BenchError> {
 }
 
 fn compare(calls: usize, options: &Options) -> io::Result<Comparison> {
+    let setup = ng::Setup { srtp: options.srtp, codec: options.transcode, ..ng::Setup::default() };
     let (mut theirs, mut ours) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds.max(1) {
-        let (engine, ports) = ng::start(calls, options.srtp, options.transcode)?;
+        let (engine, ports) = ng::start(calls, &setup)?;
         theirs.push(measure(&engine, calls, &ports, options)?);
         engine.stop();
         let (relay, ports) = relay::start(calls, options.srtp, options.transcode)?;
@@ -170,13 +186,18 @@ fn measure(sut: &Party, calls: usize, ports: &str, options: &Options) -> io::Res
     let report = Report::read(&generator.read_all()?)?;
     let cpu = sut.cpu()?.saturating_sub(before);
     let forwards = report.sent_in_all * if options.srtp { 2 } else { 1 };
-    Ok(Figures {
-        calls,
-        cpu_s_per_million: cpu.as_secs_f64() / forwards as f64 * 1e6,
-        loss_percent: 100.0 * report.sent.saturating_sub(report.received) as f64 / report.sent.max(1) as f64,
-        p50_us: report.p50_us,
-        p99_us: report.p99_us,
-    })
+    Ok(Figures::new(calls, cpu.as_secs_f64() / forwards as f64 * 1e6, &report))
+}
+
+/// The CPU microseconds that rtpengine spends in a second on one call that it records into `folder`.
+pub fn recorded_by_rtpengine(calls: usize, duration: Duration, folder: &Path) -> io::Result<f64> {
+    let (engine, ports) = ng::start(calls, &ng::Setup { recordings: Some(folder), ..ng::Setup::default() })?;
+    let figures = measure(&engine, calls, &ports, &Options { duration, ..Options::default() })?;
+    if std::fs::read_dir(folder.join("pcaps"))?.count() < calls {
+        return Err(io::Error::other("rtpengine has not recorded every call"));
+    }
+    // A call has 100 packets a second.
+    Ok(100.0 * figures.cpu_s_per_million)
 }
 
 /// The round with the median CPU time; loss is that of the worst round.

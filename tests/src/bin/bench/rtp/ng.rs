@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::path::Path;
 use std::time::Duration;
 
 use super::generator::{EGRESS, INGRESS};
@@ -11,15 +12,38 @@ use crate::system::SUBJECT_CORE;
 
 const CONTROL: &str = "127.50.0.1:2223";
 
-/// Starts rtpengine with `calls` calls between the generator's two ends; returns the generator's targets. With `srtp`,
-/// each call is two chained sessions with SRTP between them.
-pub fn start(calls: usize, srtp: bool, codec: Option<env::AudioCodec>) -> io::Result<(Party, String)> {
+/// The addresses of the calls, and what rtpengine does with their packets.
+pub struct Setup<'a> {
+    /// rtpengine's address for media.
+    pub interface: IpAddr,
+    /// The addresses of the callers and of the callees.
+    pub ends: [SocketAddr; 2],
+    /// Whether each call is two chained sessions with SRTP between them.
+    pub srtp: bool,
+    /// The callers' codec, if it is converted to PCMA.
+    pub codec: Option<env::AudioCodec>,
+    /// The folder for a capture of each call, which is how rtpengine records without its kernel module.
+    pub recordings: Option<&'a Path>,
+}
+
+impl Default for Setup<'_> {
+    fn default() -> Self {
+        let interface = IpAddr::from([127, 50, 0, 7]);
+        Setup { interface, ends: [INGRESS, EGRESS], srtp: false, codec: None, recordings: None }
+    }
+}
+
+/// Starts rtpengine with `calls` calls, and returns the generator's targets.
+pub fn start(calls: usize, setup: &Setup<'_>) -> io::Result<(Party, String)> {
+    let Setup { interface, ends: [ingress, egress], srtp, codec, recordings } = *setup;
     syscall::raise_open_files(20_000)?;
-    let arguments = [
+    let interface = format!("--interface={interface}");
+    let recordings = recordings.map(|folder| format!("--recording-dir={}", folder.display()));
+    let mut arguments = vec![
         "--foreground",
         "--config-file=none",
         "--table=-1",
-        "--interface=127.50.0.7",
+        &interface,
         "--listen-ng=127.50.0.1:2223",
         "--port-min=20000",
         "--port-max=60000",
@@ -29,13 +53,14 @@ pub fn start(calls: usize, srtp: bool, codec: Option<env::AudioCodec>) -> io::Re
         "--timeout=600",
         "--offer-timeout=600",
     ];
+    arguments.extend(recordings.as_deref());
     let party = Party::program("rtpengine", &arguments, SUBJECT_CORE)?;
-    let mut control = Control::open()?;
+    let mut control = Control::open(recordings.is_some())?;
     let mut targets = String::new();
     for call in 0..calls {
         let (id, next) = (format!("bench-{call}"), format!("bench-{call}-next"));
         let (offer, answer) =
-            (sdp_of(INGRESS, codec.unwrap_or(env::AudioCodec::Pcma)), sdp_of(EGRESS, env::AudioCodec::Pcma));
+            (sdp_of(ingress, codec.unwrap_or(env::AudioCodec::Pcma)), sdp_of(egress, env::AudioCodec::Pcma));
         // The caller sends to the address in the answer, the callee to the one in the offer.
         let (offered, answered) = if srtp {
             let secured = with_suite(&control.ask(&id, "offer", "RTP/SAVP", &offer)?);
@@ -57,15 +82,16 @@ pub fn start(calls: usize, srtp: bool, codec: Option<env::AudioCodec>) -> io::Re
 struct Control {
     socket: UdpSocket,
     cookie: u32,
+    is_recording: bool,
 }
 
 impl Control {
     /// Waits until rtpengine answers a ping.
-    fn open() -> io::Result<Control> {
+    fn open(is_recording: bool) -> io::Result<Control> {
         let socket = UdpSocket::bind("127.0.0.1:0")?;
         socket.connect(CONTROL)?;
         socket.set_read_timeout(Some(Duration::from_millis(200)))?;
-        let mut control = Control { socket, cookie: 0 };
+        let mut control = Control { socket, cookie: 0, is_recording };
         for _ in 0..50 {
             if control.exchange("d7:command4:pinge").is_ok_and(|answer| answer.contains("4:pong")) {
                 control.socket.set_read_timeout(Some(Duration::from_secs(5)))?;
@@ -88,6 +114,7 @@ impl Control {
             ("command", text(command)),
             ("flags", format!("l{}{}{codec}e", text("trust-address"), text("asymmetric"))),
             ("from-tag", text("f")),
+            ("record-call", text(if self.is_recording { "yes" } else { "no" })),
             ("replace", format!("l{}{}e", text("origin"), text("session-connection"))),
             ("sdp", text(sdp)),
         ];

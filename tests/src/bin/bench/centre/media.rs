@@ -1,0 +1,114 @@
+//! The CPU of a lone node for callers that listen to music, and for recorded calls. Each party sends PCMA.
+
+use std::time::Duration;
+
+use tests::node::{Node, instead};
+use tests::process::Process;
+use tests::tone_calls::{Addresses, ToneCalls};
+use tests::{tone, wait};
+
+use super::{Options, node_file_tables, recordings_folder};
+use crate::figures::median;
+use crate::system::{self, SUBJECT_CORE};
+use crate::{BenchError, rtp};
+
+const CALLS: u32 = 200;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Waiting,
+    Recorded,
+    /// Relayed by the process, as the others are.
+    Plain,
+}
+
+const KINDS: [(&str, Kind); 3] =
+    [("a waiting caller", Kind::Waiting), ("a recorded call", Kind::Recorded), ("a plain call", Kind::Plain)];
+
+pub(super) fn run(options: &Options) -> Result<String, BenchError> {
+    let mut table = format!("{:24} {:>8} {:>8} {:>6}\n", "CPU µs a second for", "banyan", "beside", "ratio");
+    for (name, kind) in KINDS {
+        let (mut own, mut other) = (Vec::new(), Vec::new());
+        for _ in 0..options.rounds {
+            own.push(measure(options, kind, None)?);
+            if let Some(program) = &options.beside {
+                other.push(measure(options, kind, Some(program))?);
+            }
+        }
+        println!("{name}: {own:.0?}, beside {other:.0?}");
+        let own = median(own);
+        table += &format!("{name:24} {own:8.0}");
+        if !other.is_empty() {
+            let other = median(other);
+            table += &format!(" {other:8.0} {:6.2}", own / other);
+        }
+        table.push('\n');
+        if kind == Kind::Recorded {
+            let theirs = median((0..options.rounds).map(|_| rtpengine(options)).collect::<Result<_, _>>()?);
+            table += &format!("{:24} {own:8.0} {theirs:8.0} {:6.2}\n", "  beside rtpengine", own / theirs);
+        }
+    }
+    Ok(table)
+}
+
+/// The CPU microseconds for one call that rtpengine records for one second.
+fn rtpengine(options: &Options) -> Result<f64, BenchError> {
+    let recordings = recordings_folder()?;
+    rtp::recorded_by_rtpengine(CALLS as usize, Duration::from_secs(options.seconds.into()), recordings.path())
+        .map_err(|error| BenchError::System { what: "rtpengine", error })
+}
+
+/// The CPU microseconds for one call in one second.
+fn measure(options: &Options, kind: Kind, program: Option<&str>) -> Result<f64, BenchError> {
+    let recordings = recordings_folder()?;
+    let mut node = Node::new();
+    system::refuse_memory(node.dir())?;
+    let file = node.default_node_file().replace("[media]\n", "[media]\nkernel = 'off'\n");
+    node.write_node_file(&(file + &node_file_tables(&recordings)));
+    node.spawn_by(&[system::pin(SUBJECT_CORE, false), program.map(instead).unwrap_or_default()].concat());
+    node.wait_ready();
+    let addresses = Addresses {
+        caller: (node.place().address(21), 5080).into(),
+        target: node.sip(),
+        callee: (node.place().address(31), 5080).into(),
+    };
+    node.apply(&addresses.resources(if kind == Kind::Recorded { "wav" } else { "off" }));
+    if kind == Kind::Waiting {
+        add_queue(&node)?;
+    }
+
+    let ramp = Duration::from_secs(2);
+    let measured = Duration::from_secs(options.seconds.into());
+    let schedule: Vec<_> = (0..CALLS).map(|call| ramp * call / CALLS..3 * ramp + measured).collect();
+    let calls = ToneCalls::start(addresses, &schedule);
+    wait::pass(2 * ramp);
+    let processes = system::tree(node.process().map(Process::id).expect("the node runs"));
+    let before = system::cpu_s(&processes);
+    wait::pass(measured);
+    let spent = system::cpu_s(&processes) - before;
+    let talking = calls.talking();
+    node.kill();
+    if talking < CALLS as usize {
+        return Err(BenchError::Generator(format!("only {talking} of {CALLS} calls are up")));
+    }
+    Ok(1e6 * spent / measured.as_secs_f64() / f64::from(CALLS))
+}
+
+/// Leads the called numbers to a queue with music, whose only agent never answers.
+fn add_queue(node: &Node) -> Result<(), BenchError> {
+    let music = node.dir().join("music.wav");
+    let samples: Vec<i16> = tone::sine(700.0, 30 * 8_000).collect();
+    std::fs::write(&music, tone::wave_file(&samples))
+        .map_err(|error| BenchError::System { what: "the music", error })?;
+    let upload = node.banyan(["prompt".as_ref(), "put".as_ref(), music.as_os_str()]);
+    if !upload.status.success() {
+        return Err(BenchError::Generator(String::from_utf8_lossy(&upload.stderr).into_owned()));
+    }
+    node.apply(&format!(
+        "[[trunk]]\nname = 'agents'\nlimits.concurrent = 1\n\
+         [[number]]\ne164 = '+49301230000'\nlast = '+49301239999'\ntrunk = 'agents'\ndelivery = ['flow:wait']\n\
+         [[flow]]\nname = 'wait'\nsteps = [{{ queue = {{ targets = ['sip:agent@{}'], music = 'music.wav' }} }}]\n",
+        node.place().address(32)
+    ));
+    Ok(())
+}
