@@ -34,17 +34,20 @@ pub struct Layout {
     pub talk: Duration,
     /// Each call with this many before it is transferred; 0 for none.
     pub transfer_every: u64,
+    /// Whether calls are recorded, for which the nodes need `[recording]`.
+    pub is_recorded: bool,
 }
 
 impl Layout {
-    /// The resources of the centre. Its calls are recorded, so the nodes need `[recording]`.
+    /// The resources of the centre.
     pub fn resources(&self) -> String {
         let Layout { carrier, pbx, agents, .. } = self;
+        let recording = if self.is_recorded { "wav" } else { "off" };
         format!(
             "[[tenant]]\nname = 'centre'\n\
              [[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\nnetworks = ['{}/32']\nconcurrent = 1000000\nmedia.dtmf = 'info'\n\
              [[trunk]]\nname = 'agents'\ntenant = 'centre'\ndefault_caller_id = '{NUMBER}'\naccess.networks = ['{}/32']\n\
-             limits.concurrent = {agents}\nrecording.file = 'wav'\n\
+             limits.concurrent = {agents}\nrecording.file = '{recording}'\n\
              access.methods = ['INVITE', 'BYE', 'OPTIONS', 'REFER', 'NOTIFY']\n\
              [[trunk]]\nname = 'office'\ntenant = 'centre'\nlimits.concurrent = 1000000\n\
              [[number]]\ne164 = '{NUMBER}'\ntrunk = 'agents'\ndelivery = ['flow:support']\n\

@@ -21,6 +21,7 @@ fn layout(trio: &Trio) -> Layout {
         agents: AGENTS,
         talk: Duration::from_millis(100),
         transfer_every: 5,
+        is_recorded: true,
     }
 }
 

@@ -97,12 +97,21 @@ struct Shape<'a> {
     program: Option<&'a str>,
 }
 
+/// The fields of a [`Layout`] that differ between the parts.
+#[derive(Clone, Copy)]
+struct Load {
+    agents: u32,
+    talk: Duration,
+    transfer_every: u64,
+    is_recorded: bool,
+}
+
 const THREE: Shape<'_> = Shape { name: "three", nodes: 3, shard_size: 0, program: None };
 const NINE: Shape<'_> = Shape { name: "nine", nodes: 9, ..THREE };
 const SHARDS: Shape<'_> = Shape { name: "nine in shards", shard_size: 3, ..NINE };
 
 impl Site {
-    fn start(shape: Shape<'_>, agents: u32, talk: Duration, transfer_every: u64) -> Result<Site, BenchError> {
+    fn start(shape: Shape<'_>, load: Load) -> Result<Site, BenchError> {
         let recordings = recordings_folder()?;
         let setup = Setup {
             founders: shape.nodes,
@@ -119,9 +128,10 @@ impl Site {
             carrier: trio.peer(21),
             pbx: trio.peer(31),
             homes: (1..=shape.nodes).map(|home| trio.home(home)).collect(),
-            agents,
-            talk,
-            transfer_every,
+            agents: load.agents,
+            talk: load.talk,
+            transfer_every: load.transfer_every,
+            is_recorded: load.is_recorded,
         };
         let trio = Trio::start(&setup, |trio| layout(trio).resources());
         system::refuse_memory(trio.node(1).dir())?;
@@ -193,7 +203,8 @@ fn nodes(options: &Options) -> Result<String, BenchError> {
 
 /// The CPU milliseconds of all nodes for a call. The agents are just too few, so that callers wait.
 fn mix(options: &Options, shape: Shape<'_>) -> Result<f64, BenchError> {
-    let site = Site::start(shape, options.rate * TALK.as_secs() as u32, TALK, 10)?;
+    let agents = options.rate * TALK.as_secs() as u32;
+    let site = Site::start(shape, Load { agents, talk: TALK, transfer_every: 10, is_recorded: true })?;
     // The first calls fill allocators and caches, and bring about the loans of the shards.
     site.centre.place(options.rate, options.rate.into(), None);
     let first = site.centre.await_end(PATIENCE);
@@ -215,12 +226,14 @@ fn mix(options: &Options, shape: Shape<'_>) -> Result<f64, BenchError> {
 
 /// The CPU for connecting a caller of a short and of a long queue, and the long queue after the death of the leader.
 fn queue(options: &Options) -> Result<String, BenchError> {
+    const LOAD: Load =
+        Load { agents: 30, talk: Duration::from_millis(200), transfer_every: 0, is_recorded: false };
     const LENGTHS: [u32; 2] = [500, 5_000];
     let mut rounds = LENGTHS.map(|_| Vec::new());
     let mut kept = Vec::new();
     for _ in 0..options.rounds {
         for (length, costs) in LENGTHS.into_iter().zip(&mut rounds) {
-            let mut site = Site::start(SHARDS, 30, Duration::from_millis(200), 0)?;
+            let mut site = Site::start(SHARDS, LOAD)?;
             let cost = connect(&site, length)?;
             println!("{length} waiting callers: {cost:.2} ms for one that is connected");
             costs.push(cost);
