@@ -12,7 +12,7 @@
 //!   caller lookups; [`pebble`]: an ACME CA;
 //! - [`ladder`]: whole nodes in the simulated world, and scripted peers;
 //! - [`process`], [`console`], [`wait`]: children that never outlive a test, and waiting for a condition;
-//! - [`source`], [`manifest`], [`ratchet`]: inputs of the architecture test;
+//! - [`source`], [`manifest`]: inputs of the architecture test;
 //! - [`torture`]: messages with the verdict that an RFC wants for each.
 //!
 //! Absent by design: anything that a product crate could use. Nothing depends on this crate.
@@ -45,7 +45,6 @@ pub mod place;
 pub mod plain_peer;
 pub mod postgres;
 pub mod process;
-pub mod ratchet;
 pub mod record;
 pub mod recorder;
 pub mod replication;

@@ -46,22 +46,6 @@ impl Source {
         let words: Vec<_> = words(&self.code).map(|(_, word)| word).collect();
         words.windows(2).any(|pair| matches!(pair, ["struct" | "enum" | "union", it] if *it == name))
     }
-
-    /// The functions with a body: name, first line (from 1) and number of lines.
-    pub fn functions(&self) -> Vec<Function> {
-        functions(&self.code)
-    }
-}
-
-/// A function with a body.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Function {
-    /// Its name.
-    pub name: String,
-    /// The line of its `fn`, counted from 1.
-    pub line: usize,
-    /// Lines from `fn` to the closing brace.
-    pub lines: usize,
 }
 
 /// The root of the repository.
@@ -268,49 +252,6 @@ fn after_angles(text: &str) -> Option<&str> {
     None
 }
 
-fn functions(code: &str) -> Vec<Function> {
-    let mut found = Vec::new();
-    let mut at = 0;
-    while let Some(next) = code.get(at..).and_then(|rest| rest.find("fn ")) {
-        let begin = at + next;
-        at = begin + 3;
-        let before = code.get(..begin).and_then(|head| head.chars().next_back());
-        let name: String = code.get(at..).unwrap_or_default().chars().take_while(|&c| is_word(c)).collect();
-        if before.is_some_and(is_word) || name.is_empty() {
-            continue;
-        }
-        if let Some((open, close)) = body(code, at) {
-            let count = |to: usize| code.get(..to).unwrap_or_default().matches('\n').count();
-            found.push(Function { name, line: count(begin) + 1, lines: count(close) - count(begin) + 1 });
-            // A function inside a function counts too, so go on just inside the body.
-            at = open + 1;
-        }
-    }
-    found
-}
-
-/// The braces of the body of the function whose name begins at `at`; none for a declaration.
-fn body(code: &str, at: usize) -> Option<(usize, usize)> {
-    let rest = code.get(at..)?;
-    // An array type in a signature holds a semicolon of its own: count brackets.
-    let mut nested = 0_i32;
-    let mut open = None;
-    for (offset, c) in rest.char_indices() {
-        match c {
-            '(' | '[' => nested += 1,
-            ')' | ']' => nested -= 1,
-            ';' if nested == 0 => return None,
-            '{' if nested == 0 => {
-                open = Some(at + offset);
-                break;
-            }
-            _ => {}
-        }
-    }
-    let open = open?;
-    Some((open, item_end(code, open) - 1))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -334,15 +275,5 @@ mod tests {
         let product = Source::new("a.rs", text).product();
         let words: Vec<_> = words(&product).map(|(_, word)| word).collect();
         assert_eq!(words, ["fn", "a", "fn", "d"]);
-    }
-
-    #[test]
-    fn functions_are_measured_from_fn_to_brace() {
-        let text =
-            "trait T { fn declared(&self) -> [u8; 4]; }\n\nfn one() {}\nfn three(\n) -> u8 {\n    { 1 } }\n";
-        let found = Source::new("a.rs", text).functions();
-        let expected = [("one", 3, 1), ("three", 4, 3)];
-        let found: Vec<_> = found.iter().map(|f| (f.name.as_str(), f.line, f.lines)).collect();
-        assert_eq!(found, expected);
     }
 }

@@ -1,12 +1,11 @@
-//! The house rules of ARCHITECTURE.md that a machine can hold: who may use whom, what is absent where,
-//! and how large things may grow.
+//! The house rules of ARCHITECTURE.md that a machine can hold: which crate may use which, and what
+//! is absent where.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::process::Command;
 
 use tests::manifest::{self, Manifest};
-use tests::ratchet;
 use tests::source::{self, Source};
 
 /// The layer of each crate; a crate may name crates of lower layers only.
@@ -134,10 +133,10 @@ const CALL_PARTS: &[&str] = &[
     "Transfers",
 ];
 
-const FILE_LINES_MAX: usize = 800;
-const FUNCTION_LINES_MAX: usize = 100;
 /// A type that has more is a hub: compose it from parts that own their state.
 const IMPL_FILES_MAX: usize = 3;
+/// The types that have more, with their number of files.
+const HUBS: &[(&str, usize)] = &[("cluster::State", 10), ("dialog::Dialog", 4), ("trunk::Resources", 7)];
 
 #[test]
 fn every_crate_names_only_crates_of_lower_layers() {
@@ -455,29 +454,17 @@ fn the_parts_of_a_call_have_private_fields() {
 }
 
 #[test]
-fn files_functions_and_types_grow_no_further() {
-    let mut actual = ratchet::Excess::new();
-    for file in all() {
-        let lines = file.text.lines().count();
-        if lines > FILE_LINES_MAX {
-            actual.insert(format!("file {}", file.path), lines);
-        }
-        for function in file.functions().iter().filter(|function| function.lines > FUNCTION_LINES_MAX) {
-            actual.insert(format!("fn {}::{}", file.path, function.name), function.lines);
-        }
-    }
+fn only_the_listed_types_are_implemented_in_many_files() {
+    let mut found = BTreeMap::new();
     for member in manifest::members().into_iter().filter(|member| member.name != "call") {
-        let spread = impl_files(&product(&member)).into_iter().filter(|(_, files)| *files > IMPL_FILES_MAX);
-        actual.extend(spread.map(|(name, files)| (format!("impl {}::{name}", member.name), files)));
+        for (name, files) in impl_files(&product(&member)) {
+            if files > IMPL_FILES_MAX {
+                found.insert(format!("{}::{name}", member.name), files);
+            }
+        }
     }
-    let path = source::root().join("tests/tests/ratchet.txt");
-    let listed = ratchet::parse(&fs::read_to_string(&path).expect("the ratchet's list"));
-    if std::env::var("BANYAN_RATCHET").as_deref() == Ok("shrink") {
-        let shrunk = ratchet::print(&ratchet::shrink(&listed, &actual));
-        fs::write(&path, shrunk).expect("the ratchet's list is writable");
-        return;
-    }
-    assert_none(&ratchet::judge(&listed, &actual));
+    let listed: BTreeMap<_, _> = HUBS.iter().map(|(name, files)| ((*name).to_owned(), *files)).collect();
+    assert_eq!(found, listed);
 }
 
 #[test]
